@@ -11,8 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
 use crate::log::{
-    AppendError, Appended, FlushJob, Housekeeping, Log, LogConfig, LogError, ReadError, TxnProof, ValidBatch, ValidateRules,
-    VerificationGuard,
+    AppendError, Appended, FlushJob, Log, LogConfig, LogError, ReadError, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
 };
 use crate::replica::{
     Acks, Assignment, CopyAsk, Effect, Event, IsrAnswer, LeaderSaid, Outcome, Refusal, Replica, ReplicaRules, Ticket, Todo,
@@ -24,6 +23,7 @@ use super::replication::{IsrProposal, IsrProposals};
 
 mod ask;
 mod throttled;
+mod upkeep;
 
 pub use ask::{Copying, Isolation, Look, ReadAsk, ReadGot, Reader};
 
@@ -422,31 +422,6 @@ impl Partition {
         receiver.await.unwrap_or(Outcome::LeaderChanged)
     }
 
-    /// Runs a flush on this thread and takes note of it.
-    pub fn flush(&self, job: FlushJob, now: WallMs) -> Result<(), LogError> {
-        let flushed = job.run();
-        match &mut self.lock().log {
-            Some(log) => log.flushed(flushed, now),
-            None => Ok(()),
-        }
-    }
-
-    /// One run of compaction, where one is due. Blocks for as long as it takes, mostly without the lock.
-    pub fn compact(&self, now: WallMs) -> Result<(), LogError> {
-        let job = {
-            let state = self.lock();
-            let high_watermark = state.replica.high_watermark();
-            let Some(log) = &state.log else { return Ok(()) };
-            let last_stable = log.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark));
-            log.compact_job(now, last_stable)?
-        };
-        let Some(job) = job else { return Ok(()) };
-        job.run(|made| match &mut self.lock().log {
-            Some(log) => log.compacted(made),
-            None => Ok(false),
-        })
-    }
-
     /// Where a reader finds what it asks for.
     pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
         let mut guard = self.lock();
@@ -624,17 +599,6 @@ impl Partition {
             log.set_config(Arc::clone(config));
         }
         state.step(tick, Event::Rules(rules));
-    }
-
-    /// What is due: to be called about once a second.
-    pub fn housekeeping(&self, now: WallMs, retention: bool) -> Result<Housekeeping, LogError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
-        let high_watermark = state.replica.high_watermark();
-        match &mut state.log {
-            Some(log) => log.housekeeping(now, high_watermark, retention),
-            None => Ok(Housekeeping::default()),
-        }
     }
 
     /// Takes the log out, to be closed or deleted; whoever waits is told.
