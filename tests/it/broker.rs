@@ -237,3 +237,16 @@ fn a_high_watermark_is_noted_as_often_as_it_is_set() {
         text.lines().any(|line| line == "noted 0 2").then_some(())
     });
 }
+
+/// A start after a power cut reads everything from the recovery point on.
+#[test]
+fn the_recovery_point_follows_the_segments_that_are_closed() {
+    let node = Node::start_with(&["--set", "log.segment.bytes=1048576", "--set", "log.flush.offset.checkpoint.interval.ms=100"]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    with_topic(&mut raw, "t");
+    for seed in 0..3 {
+        raw.call(7, &produce("t", 1, batch(seed, 600_000)));
+    }
+    let noted = || std::fs::read_to_string(node.data().join("recovery-point-offset-checkpoint")).ok();
+    until("two segments are noted as synced", LONG, || noted().filter(|noted| noted.contains("t 0 2\n")));
+}

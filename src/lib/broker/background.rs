@@ -11,6 +11,9 @@ use super::node::Node;
 /// How often each log is asked what is due: settings that are given in milliseconds are kept to about that.
 const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(1);
 
+/// Rounds that sync closed segments begin no more often: each asks every partition, and small segments are closed all the time.
+const FLUSH_CLOSED_EVERY: Duration = Duration::from_millis(250);
+
 /// How often it is looked whether the node holds memory that it does not use.
 const MEMORY_EVERY: Duration = Duration::from_secs(10);
 
@@ -27,6 +30,17 @@ pub async fn housekeeping(node: Arc<Node>) {
         }
         // A log in trouble refuses appends itself; here is nobody who could be told.
         let _ = tokio::task::spawn_blocking(move || node.partitions.housekeeping(&node.clock, retention)).await;
+    }
+}
+
+/// Brings segments to the disk as soon as they are closed. A task of its own, for each takes seconds.
+pub async fn flush_closed(node: Arc<Node>) {
+    loop {
+        node.partitions.rolled().await;
+        let (node, rest) = (node.clone(), tokio::time::sleep(FLUSH_CLOSED_EVERY));
+        // A log whose sync failed refuses appends itself.
+        let _ = tokio::task::spawn_blocking(move || node.partitions.flush_closed(&node.clock)).await;
+        rest.await;
     }
 }
 

@@ -26,6 +26,7 @@ mod throttled;
 mod upkeep;
 
 pub use ask::{Copying, Isolation, Look, ReadAsk, ReadGot, Reader};
+use upkeep::Chores;
 
 /// One partition on this node.
 #[derive(Debug)]
@@ -35,6 +36,8 @@ pub struct Partition {
     state: Mutex<State>,
     /// What a producer's batch must be like; beside the lock, so that batches are checked without it.
     rules: RwLock<Arc<ValidateRules>>,
+    /// Wakes who syncs the closed segments of all partitions.
+    rolled: Arc<Notify>,
 }
 
 #[derive(Debug)]
@@ -201,8 +204,8 @@ pub struct Marks {
 }
 
 impl Partition {
-    /// A partition over an open log.
-    pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>) -> Partition {
+    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk.
+    pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>) -> Partition {
         let rules = log.config().rules(true);
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
         let (fetches, copies, effects) = (Vec::new(), Vec::new(), Vec::new());
@@ -217,7 +220,7 @@ impl Partition {
             due: Due::default(),
             proposals,
         };
-        Partition { tp, topic_id, state: Mutex::new(state), rules: RwLock::new(Arc::new(rules)) }
+        Partition { tp, topic_id, state: Mutex::new(state), rules: RwLock::new(Arc::new(rules)), rolled }
     }
 
     /// Which one it is.
@@ -294,6 +297,7 @@ impl Partition {
         state.replica.lead(epoch)?;
         let epoch = state.replica.admit(acks)?;
         let log = state.log.as_mut().ok_or(WriteError::Gone)?;
+        let segments_count = log.segments_count();
         // The last one is written with those that were gathered before it.
         let together = more || log.has_gathered();
         let appended = if together { log.gather_as_leader(batch, epoch, now)? } else { log.append_as_leader(batch, epoch, now)? };
@@ -309,12 +313,10 @@ impl Partition {
         let log = state.log.as_mut().ok_or(WriteError::Gone)?;
         let log_start = log.start();
         let flush = if due { log.flush_job().map_err(|error| AppendError::Io(std::io::Error::other(error)))? } else { None };
-        let prefault = log.prefault_job();
+        let chores = Chores::after_append(log, segments_count, now);
         let committed = state.replica.is_committed(appended.last.next());
         drop(guard);
-        if let Some(job) = prefault {
-            tokio::task::spawn_blocking(move || job.run());
-        }
+        self.begin(chores);
         Ok(Written { appended, log_start, epoch, committed, flush })
     }
 
@@ -361,15 +363,14 @@ impl Partition {
             Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
             Todo::Append => {
                 let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
+                let segments_count = log.segments_count();
                 let appended = log.append_as_follower(batches, now);
-                let prefault = log.prefault_job();
+                let chores = Chores::after_append(log, segments_count, now);
                 state.log_grown(tick, asked.from);
                 appended?;
                 state.step(tick, Event::Learned { high_watermark, start: log_start });
                 drop(guard);
-                if let Some(job) = prefault {
-                    tokio::task::spawn_blocking(move || job.run());
-                }
+                self.begin(chores);
                 return Ok(Copied::AskOn);
             }
         };

@@ -91,6 +91,8 @@ pub struct Partitions {
     /// Files of partitions that are gone, under names that nobody looks for. Removing them takes long where they are big, and nothing waits for it.
     removals: Mutex<Vec<Removal>>,
     removable: Notify,
+    /// Told by a partition whose closed segments are not on the disk.
+    rolled: Arc<Notify>,
     notes: Notes,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
@@ -163,6 +165,7 @@ impl Partitions {
             gone: Mutex::default(),
             removals: Mutex::default(),
             removable: Notify::new(),
+            rolled: Arc::default(),
             changing: Mutex::default(),
         }
     }
@@ -460,7 +463,7 @@ impl Partitions {
         let rules = ReplicaRules { min_in_sync: config.topic.min_insync_replicas, lag_ms_max };
         let marks = LogMarks { start: log.start(), high_watermark: at(&noted.marks), end: log.end() };
         let replica = Replica::new(self.me, clock.tick(), assignment, rules, marks);
-        Ok(Arc::new(Partition::new(log, replica, Arc::clone(&self.replication.proposals))))
+        Ok(Arc::new(Partition::new(log, replica, Arc::clone(&self.replication.proposals), Arc::clone(&self.rolled))))
     }
 
     /// Notes how far each log is on the disk and where it begins, so that the next start reads little again.

@@ -210,6 +210,7 @@ impl Server {
         login::first_user(&node, Context { inside: true, ..Context::of_client(node.clone(), address.ip(), address) }).await?;
         tasks.spawn(quorum::beats(node.clone()));
         tasks.spawn(background::housekeeping(node.clone()));
+        tasks.spawn(background::flush_closed(node.clone()));
         tasks.spawn(background::memory());
         tasks.spawn(background::compaction(node.clone()));
         tasks.spawn(background::removal(node.clone()));

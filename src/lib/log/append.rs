@@ -12,7 +12,7 @@ use super::index::AbortedTxn;
 use super::producers::{Known, Marker, Origin, Verdict};
 use super::segment::{Kind, Segment};
 use super::{AppendError, Log, TxnProof, ValidBatch, snapshot};
-use crate::os::{Appender, PrefaultJob, disk_space, write_file};
+use crate::os::{Appender, PrefaultJob, write_file};
 use crate::types::{LeaderEpoch, Offset, RecordCount, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, split_batches};
 
@@ -36,11 +36,6 @@ pub(super) const EPOCH_FILE: &str = "leader-epoch-checkpoint";
 const GATHERED_BATCH_BYTES_MIN: usize = 4 << 10;
 /// So much is gathered at most: what it is copied from and to should still be in the processor's cache.
 const GATHERED_BYTES_MAX: u64 = 256 << 10;
-
-/// A segment that is full after no more than this gets its disk space at once.
-const FAST_SEGMENT_MS: i64 = 15_000;
-/// From fewer bytes nobody can tell how fast a segment fills.
-const FAST_BYTES_MIN: i64 = 64 << 20;
 
 /// Batches that have their offsets and are not written yet.
 #[derive(Debug, Default)]
@@ -190,7 +185,8 @@ impl Log {
             self.roll(now)?;
         }
         let epochs = self.append_epoch(header)?;
-        self.append_room(now)?.append(&[&stamp(header), rest(header, bytes)])?;
+        let appender = if Appender::allocates_for(header.total_len()) { self.append_room(now)? } else { self.append_open()? };
+        appender.append(&[&stamp(header), rest(header, bytes)])?;
         let folder = Arc::clone(&self.folder);
         let interval = self.config.topic.index_interval_bytes;
         self.active_mut().appended(header, &folder, interval);
@@ -287,25 +283,11 @@ impl Log {
 
     /// The appender, with all the disk space that the active segment needs where that will be full soon.
     fn append_room(&mut self, now: WallMs) -> io::Result<&mut Appender> {
-        if !self.appender.as_ref().is_some_and(Appender::is_whole) && self.append_fills_fast(now) {
-            // It only spares waiting: an append does not fail for it.
-            let usable = disk_space(&self.folder).map_or(0, |space| space.bytes_usable);
-            self.append_open()?.reserve_whole(usable);
+        if self.fills_fast(now) {
+            let full = self.full_len();
+            self.append_open()?.reserve_whole(full);
         }
         self.append_open()
-    }
-
-    /// Whether the active segment fills, or the one before it was filled, at a rate that makes it last for [`FAST_SEGMENT_MS`] at most.
-    fn append_fills_fast(&self, now: WallMs) -> bool {
-        let active = self.active();
-        let segment_bytes = i64::from(self.config.topic.segment_bytes);
-        let (bytes_len, since) = match self.segments.len().checked_sub(2).and_then(|at| self.segments.get(at)) {
-            Some(before) if active.bytes_len == 0 => (before.bytes_len, before.made),
-            _ => (active.bytes_len, active.made),
-        };
-        let bytes_len = bytes_len.cast_signed();
-        FAST_BYTES_MIN <= bytes_len
-            && now.0.saturating_sub(since.0).saturating_mul(segment_bytes) <= FAST_SEGMENT_MS.saturating_mul(bytes_len)
     }
 
     pub(super) fn append_aborted(&mut self, aborted: AbortedTxn) {
@@ -321,15 +303,21 @@ impl Log {
     pub(super) fn roll(&mut self, now: WallMs) -> io::Result<()> {
         let folder = Arc::clone(&self.folder);
         assert!(self.active().base < self.end, "an empty segment is never rolled");
-        // The new file first: where the disk is full, the old segment stays the active one.
         let next = Segment::empty(self.end, now);
-        if let Err(error) = next.file(&folder).map(drop).and_then(|()| self.roll_close(&folder)) {
+        // The spare gets its name last: it is not empty, so a start could not tell it from a segment if this roll came to nothing.
+        let is_spare = self.spare_is_ready() && self.roll_close(&folder).and_then(|()| self.spare_take()).is_ok();
+        // A new file comes first: where the disk is full, the old segment stays the active one.
+        if !is_spare && let Err(error) = next.file(&folder).map(drop).and_then(|()| self.roll_close(&folder)) {
             // Left there, it would be in the middle of what is appended from now on.
             let _ = std::fs::remove_file(Kind::Log.path(&folder, next.base));
             return Err(error);
         }
         self.appender = None;
         self.segments.push(next);
+        if is_spare {
+            // The appender gives back what is never used. Where there is none, the next append or start sees to it.
+            let _ = self.append_open();
+        }
         Ok(())
     }
 

@@ -9,23 +9,35 @@ use std::sync::Arc;
 use super::append::EPOCH_FILE;
 use super::segment::Kind;
 use super::{Log, LogError};
-use crate::os::{LogFile, is_out_of_files, sync_folder};
+use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
 use crate::types::{Offset, WallMs};
 
 /// The files that must reach the disk so that everything below an offset is safe.
 #[derive(Debug)]
 pub struct FlushJob {
     folder: Arc<Path>,
-    logs: Vec<Arc<LogFile>>,
+    reach: Reach,
+    /// By where they begin.
+    logs: Vec<(Offset, Arc<LogFile>)>,
     others: Vec<PathBuf>,
     upto: Offset,
     cuts_count: u64,
+}
+
+/// What a flush is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reach {
+    /// All that was appended: somebody wants it safe now.
+    All,
+    /// The closed segments: nobody waits, and nobody is to wait because of it.
+    Closed,
 }
 
 /// What became of a [`FlushJob`]: for [`Log::flushed`].
 #[derive(Debug)]
 pub struct FlushedTo {
     result: Result<Offset, LogError>,
+    reach: Reach,
     cuts_count: u64,
 }
 
@@ -33,11 +45,18 @@ impl FlushJob {
     /// Syncs. Takes as long as the disk takes.
     pub fn run(self) -> FlushedTo {
         let result = self.sync().map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source }).map(|()| self.upto);
-        FlushedTo { result, cuts_count: self.cuts_count }
+        FlushedTo { result, reach: self.reach, cuts_count: self.cuts_count }
     }
 
     fn sync(&self) -> io::Result<()> {
-        for log in &self.logs {
+        for (base, log) in &self.logs {
+            if self.reach == Reach::Closed {
+                // What fails here shows in the sync.
+                let _ = write_back_gently(&Kind::Log.path(&self.folder, *base));
+                if log.is_deleted() {
+                    continue;
+                }
+            }
             log.sync()?;
         }
         self.others.iter().try_for_each(|path| sync_file(path))?;
@@ -63,14 +82,33 @@ impl Log {
         if self.poisoned {
             return Err(LogError::Poisoned);
         }
+        self.flush_job_for(Reach::All).map(Some)
+    }
+
+    /// Whether [`Log::closed_flush_job`] has something to do.
+    pub fn has_closed_unsynced(&self) -> bool {
+        !self.poisoned && self.recovery_point < self.active().base
+    }
+
+    /// What brings the closed segments to the disk, so that no start has to read them again; `None` where they are there. It leaves the active
+    /// one alone, as Kafka does after a roll: who appends to a file that is being synced waits for the disk.
+    pub fn closed_flush_job(&self) -> Result<Option<FlushJob>, LogError> {
+        self.has_closed_unsynced().then(|| self.flush_job_for(Reach::Closed)).transpose()
+    }
+
+    fn flush_job_for(&self, reach: Reach) -> Result<FlushJob, LogError> {
+        let (upto, count) = match reach {
+            Reach::All => (self.end, self.segments.len()),
+            Reach::Closed => (self.active().base, self.segments.len() - 1),
+        };
         let (folder, others) = (Arc::clone(&self.folder), vec![self.folder.join(EPOCH_FILE)]);
-        let mut job = FlushJob { folder, logs: Vec::new(), others, upto: self.end, cuts_count: self.cuts_count };
-        for segment in self.segments.get(self.segment_of(self.recovery_point)..).unwrap_or(&[]) {
+        let mut job = FlushJob { folder, reach, logs: Vec::new(), others, upto, cuts_count: self.cuts_count };
+        for segment in self.segments.get(self.segment_of(self.recovery_point)..count).unwrap_or(&[]) {
             let file = segment.file(&self.folder).map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source })?;
-            job.logs.push(Arc::clone(file));
+            job.logs.push((segment.base, Arc::clone(file)));
             job.others.extend([Kind::Index, Kind::TimeIndex, Kind::TxnIndex].map(|kind| kind.path(&self.folder, segment.base)));
         }
-        Ok(Some(job))
+        Ok(job)
     }
 
     /// Takes note of a flush. After a failed one the log refuses appends for good; reads go on. One that could not open all of its files has
@@ -81,7 +119,9 @@ impl Log {
             Ok(_) if to.cuts_count != self.cuts_count => Ok(()),
             Ok(upto) => {
                 self.recovery_point = self.recovery_point.max(upto).min(self.end);
-                self.last_flush = now;
+                if to.reach == Reach::All {
+                    self.last_flush = now;
+                }
                 Ok(())
             }
             Err(error) => {
@@ -109,6 +149,8 @@ impl Log {
         let folder = Arc::clone(&self.folder);
         let failed = |source| LogError::Io { path: folder.to_path_buf(), source };
         self.publish().map_err(failed)?;
+        // One that stays is found by the next start.
+        let _ = self.spare_set_aside().map(std::fs::remove_file);
         if let Some(appender) = &mut self.appender {
             appender.cut_tail().map_err(failed)?;
             self.active_mut().write_indexes(&folder, true).map_err(failed)?;
@@ -136,7 +178,7 @@ mod tests {
         for errno in [libc::EMFILE, libc::ENFILE] {
             let source = io::Error::from_raw_os_error(errno);
             let result = Err(LogError::Io { path: folder.path().to_owned(), source });
-            assert!(log.flushed(FlushedTo { result, cuts_count: 0 }, NOW).is_err());
+            assert!(log.flushed(FlushedTo { result, reach: Reach::All, cuts_count: 0 }, NOW).is_err());
         }
         assert_eq!((log.is_poisoned(), log.recovery_point()), (false, offset(0)));
         let flushed = log.flush_job().expect("is fine").expect("there is something").run();

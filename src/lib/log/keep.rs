@@ -20,7 +20,7 @@ const SNAPSHOT_BYTES: u64 = 64 << 20;
 pub struct Housekeeping {
     /// Files to remove.
     pub removal: Option<Removal>,
-    /// What to bring to the disk; hand the outcome to [`Log::flushed`].
+    /// What `flush.ms` or `flush.messages` want on the disk; hand the outcome to [`Log::flushed`].
     pub flush: Option<FlushJob>,
     /// What the disk may begin to write.
     pub write_back: Option<WriteBack>,
@@ -29,7 +29,7 @@ pub struct Housekeeping {
 }
 
 /// Files and folders that nobody finds any more, still to be deleted. Who has one open reads on.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Removal {
     paths: Vec<PathBuf>,
 }
@@ -74,13 +74,18 @@ impl Log {
         self.producers.settle(high_watermark);
         self.producers.expire(now, self.config.producer_expiry_ms);
         self.verifications.expire(now, self.config.producer_expiry_ms);
-        let write_back = self.appender.as_mut().and_then(Appender::write_back);
+        // While closed segments wait for the disk it has enough to do.
+        let is_behind = self.has_closed_unsynced();
+        let write_back = self.appender.as_mut().filter(|_| !is_behind).and_then(Appender::write_back);
+        let keeps_spare = self.spare_is_needed(now);
         // What cannot be written now (a full disk, most likely) is tried again, and must not keep old segments from going: they make room.
         let _ = self.save_or_cool();
         let start = self.start;
-        let removal = self.retain(now, high_watermark, retention)?;
-        let rolled = self.recovery_point < self.active().base;
-        let due = !self.poisoned && (rolled || self.flush_due(now));
+        let mut removal = self.retain(now, high_watermark, retention)?;
+        if !keeps_spare && let Some(spare) = self.spare_set_aside() {
+            removal.get_or_insert_default().paths.push(spare);
+        }
+        let due = !self.poisoned && self.flush_due(now);
         let flush = match due.then(|| self.flush_job()).transpose() {
             // It is tried again. Nobody else would delete what was taken out of the log.
             Err(_) if removal.is_some() => None,
@@ -103,8 +108,10 @@ impl Log {
     }
 
     fn cool(&mut self) -> io::Result<()> {
-        if let Some(mut appender) = self.appender.take() {
-            appender.cut_tail()?;
+        if let Some(mut appender) = self.appender.take()
+            && !appender.shorten_tail()?
+        {
+            self.appender = Some(appender);
         }
         self.segments.iter_mut().for_each(Segment::cool);
         Ok(())
@@ -154,7 +161,7 @@ impl Log {
     fn remove_segments(&mut self, count: usize) -> Result<Removal, LogError> {
         let (mut paths, mut gone) = (Vec::new(), 0);
         for segment in self.segments.iter().take(count) {
-            match set_aside(&self.folder, Kind::Log, segment.base) {
+            match set_aside(Kind::Log.path(&self.folder, segment.base)) {
                 Err(error) if gone == 0 => return Err(error),
                 Err(_) => break,
                 Ok(log) => paths.extend(log),
@@ -162,7 +169,7 @@ impl Log {
             gone += 1;
             // What is left without its log goes with the next start.
             let others = [Kind::Index, Kind::TimeIndex, Kind::TxnIndex, Kind::Snapshot];
-            paths.extend(others.into_iter().filter_map(|kind| set_aside(&self.folder, kind, segment.base).ok().flatten()));
+            paths.extend(others.into_iter().filter_map(|kind| set_aside(kind.path(&self.folder, segment.base)).ok().flatten()));
         }
         self.segments.drain(..gone);
         let start = self.segments.first().map_or(self.end, |first| first.base);
@@ -320,14 +327,13 @@ impl Log {
 /// Removes the files of a segment that nobody reads. The log goes last: where another one cannot be removed, the segment is still there.
 pub(super) fn remove_segment(folder: &Path, base: Offset) -> Result<(), LogError> {
     for kind in Kind::OF_SEGMENT.into_iter().rev() {
-        set_aside(folder, kind, base)?.map_or(Ok(()), std::fs::remove_file).map_err(io_at(folder))?;
+        set_aside(kind.path(folder, base))?.map_or(Ok(()), std::fs::remove_file).map_err(io_at(folder))?;
     }
     Ok(())
 }
 
 /// Renames a file out of the way, as Kafka does before it deletes one; `None` where there was none.
-fn set_aside(folder: &Path, kind: Kind, offset: Offset) -> Result<Option<PathBuf>, LogError> {
-    let path = kind.path(folder, offset);
+pub(super) fn set_aside(path: PathBuf) -> Result<Option<PathBuf>, LogError> {
     let mut aside = path.clone().into_os_string();
     aside.push(".deleted");
     match std::fs::rename(&path, &aside) {

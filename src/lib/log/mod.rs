@@ -1,7 +1,8 @@
 //! One partition's bytes: segments, indexes, recovery, retention, compaction, producer state, in Kafka's files and layouts.
 //! Must never know leaders, watermarks' rules or requests; the caller holds the partition's lock and says what time it is.
 //!
-//! What takes long is handed out as a job that runs without the lock: [`FlushJob`], [`CompactJob`], [`crate::os::PrefaultJob`], [`Removal`].
+//! What takes long is handed out as a job that runs without the lock: [`FlushJob`], [`CompactJob`], [`SpareJob`],
+//! [`crate::os::PrefaultJob`], [`Removal`].
 
 mod append;
 mod clean;
@@ -18,6 +19,7 @@ mod producers;
 mod read;
 mod segment;
 mod snapshot;
+mod spare;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -42,6 +44,7 @@ pub use keep::{Housekeeping, Removal};
 pub use open::OpenAs;
 pub use producers::{Marker, ProducerView};
 pub use read::TimedOffset;
+pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate};
 
@@ -49,6 +52,7 @@ use append::Gathered;
 use epochs::Epochs;
 use producers::Producers;
 use segment::Segment;
+use spare::Spare;
 use txn::Verifications;
 
 /// What a log is kept by.
@@ -98,6 +102,8 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Writes the last segment; opened by the first append.
     appender: Option<Appender>,
+    /// The file of the segment after that.
+    spare: Spare,
     start: Offset,
     end: Offset,
     /// Everything below is on the disk.

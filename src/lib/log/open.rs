@@ -21,6 +21,7 @@ use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
 use super::segment::{FileLens, Kind, Segment};
+use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
 use crate::os::{LogFile, remove_tree, write_file};
@@ -45,6 +46,7 @@ pub struct OpenAs {
 struct Listing {
     segments: BTreeMap<Offset, FileLens>,
     snapshots: Vec<Offset>,
+    has_spare: bool,
 }
 
 /// From where a segment is read again.
@@ -79,6 +81,8 @@ impl Log {
             config,
             segments,
             appender: None,
+            // Removing it may take long, and a start must not.
+            spare: if listing.has_spare { Spare::Stale } else { Spare::Absent },
             start: opened.log_start,
             end: opened.log_start,
             recovery_point: opened.recovery_point,
@@ -327,6 +331,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let entry = entry.map_err(io_at(folder))?;
         let name = entry.file_name();
+        listing.has_spare |= name == SPARE_FILE;
         let Some((stem, suffix)) = name.to_str().and_then(|name| name.split_once('.')) else { continue };
         if [".deleted", ".tmp", ".cleaned"].iter().any(|odd| name.to_str().is_some_and(|name| name.ends_with(odd))) {
             std::fs::remove_file(entry.path()).map_err(io_at(entry.path()))?;

@@ -65,6 +65,8 @@ pub(super) struct Segment {
     pub(super) first_timestamp: Option<i64>,
     /// When the segment was made, or opened by this run: it is rolled by that where no batch has a timestamp.
     pub(super) made: WallMs,
+    /// How many bytes it had then.
+    pub(super) bytes_found: u64,
     youngest: OnceLock<Option<Youngest>>,
     file: OnceLock<Arc<LogFile>>,
     bytes_since_entry: u64,
@@ -130,6 +132,7 @@ impl Segment {
             aborted: TxnIndex::new(lens.txnindex),
             first_timestamp: None,
             made,
+            bytes_found: lens.log,
             youngest: OnceLock::new(),
             file: OnceLock::new(),
             bytes_since_entry: 0,
@@ -243,6 +246,7 @@ impl Segment {
             self.file = OnceLock::new();
         }
         self.given.set(self.given.get().min(position));
+        self.bytes_found = self.bytes_found.min(position);
         self.bytes_len = position;
         self.recent.clear();
         self.following.set(None);

@@ -14,10 +14,10 @@ use std::os::fd::AsFd as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut, MmapOptions};
-use nix::fcntl::{FallocateFlags, fallocate, posix_fallocate};
+use nix::fcntl::{FallocateFlags, posix_fallocate};
 use nix::sys::uio::pwritev;
 
-use super::LogFile;
+use super::{FullLen, LogFile};
 
 /// The largest window, in bytes.
 pub const WINDOW_BYTES_MAX: u64 = 8 << 20;
@@ -36,8 +36,8 @@ const INLINE_WINDOW_BYTES_MAX: u64 = 1 << 20;
 const PWRITE_BYTES_MIN: usize = 64 << 10;
 /// How much is allocated ahead of what is written together, as long as the file itself is as long.
 const RESERVED_BYTES_MAX: u64 = 16 << 20;
-/// The part of the free disk space that one file may have beforehand: others write there too.
-const SPARED_PARTS: u64 = 8;
+/// So much of a preallocated tail is given back at a time while others may wait: a disk that discards it takes half a second for 1 GiB.
+const TAIL_STEP_BYTES: u64 = 64 << 20;
 /// Less than this is not worth a call.
 const WRITTEN_BACK_BYTES_MIN: u64 = 2 << 20;
 /// A file that is full after so many more calls of `write_back` is left to the sync that follows its closing: while a part of a file is
@@ -120,7 +120,7 @@ impl Window {
         }
         let len = usize::try_from(end - start).map_err(io::Error::other)?;
         // SAFETY: `start` is a whole number of pages and the range was allocated above, so every byte of the map is in the file. It stays
-        // there: the file is only shortened by `Appender::cut_tail`, which drops its windows before, the one that a job has made
+        // there: the file is only shortened by `Appender::cut_tail_by`, which drops its windows before, the one that a job has made
         // included, and waits for a job that is at work. Nobody has a Rust reference into these bytes but this map; readers go through
         // `pread` and `sendfile` and stay below `end`, where nothing is written any more.
         let map = unsafe { MmapOptions::new().offset(start).len(len).map_mut(&file.file)? };
@@ -286,7 +286,7 @@ impl Appender {
         let (file, from) = (self.file.file.as_fd(), self.reserved.max(self.end));
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };
         let to = (end + ahead).min(self.windows_end).max(end);
-        self.reserved = if fallocate(file, FallocateFlags::empty(), signed(from)?, signed(to - from)?).is_ok() {
+        self.reserved = if self.file.allocate(FallocateFlags::empty(), from..to).is_ok() {
             to
         } else {
             posix_fallocate(file, signed(from)?, signed(end - from)?)?;
@@ -295,23 +295,16 @@ impl Appender {
         Ok(())
     }
 
-    /// Whether [`Appender::reserve_whole`] has been called since the file was last cut.
-    pub fn is_whole(&self) -> bool {
-        self.is_whole
+    /// Whether an append of so many bytes needs disk space to be allocated before; for others the file system finds it later.
+    pub fn allocates_for(bytes_len: usize) -> bool {
+        bytes_len < PWRITE_BYTES_MIN
     }
 
-    /// Allocates disk space for all that the file will hold, unless that is much of the `bytes_usable` that the disk has left: for a file that
-    /// will be full within seconds. Each later step would wait where the disk is busy, and a page whose place on the disk is known costs a
-    /// quarter less to write.
-    pub fn reserve_whole(&mut self, bytes_usable: u64) {
-        self.is_whole = true;
-        let from = self.reserved.max(self.end);
-        let fits = |bytes_len: &u64| self.has_windows && *bytes_len <= bytes_usable / SPARED_PARTS;
-        let Some(bytes_len) = self.windows_end.checked_sub(from).filter(fits) else { return };
-        if let (Ok(at), Ok(len)) = (i64::try_from(from), i64::try_from(bytes_len))
-            && fallocate(self.file.file.as_fd(), FallocateFlags::empty(), at, len).is_ok()
-        {
-            self.reserved = self.windows_end;
+    /// Allocates all that the file will hold, as [`LogFile::allocate_whole`] does: one wait for the disk in place of many. It is tried once
+    /// until the file is cut.
+    pub fn reserve_whole(&mut self, full: FullLen) {
+        if !std::mem::replace(&mut self.is_whole, true) && self.file.allocate_whole(self.reserved.max(self.end), full) {
+            self.reserved = self.reserved.max(full.bytes_max);
         }
     }
 
@@ -394,11 +387,25 @@ impl Appender {
 
     /// Gives back the windows and the preallocated tail. Appending goes on afterwards as with a cold file.
     pub fn cut_tail(&mut self) -> io::Result<()> {
+        self.cut_tail_by(u64::MAX).map(drop)
+    }
+
+    /// The same for as much of the tail as goes quickly. Returns whether that was all of it.
+    pub fn shorten_tail(&mut self) -> io::Result<bool> {
+        self.cut_tail_by(TAIL_STEP_BYTES)
+    }
+
+    fn cut_tail_by(&mut self, bytes_max: u64) -> io::Result<bool> {
         self.settle();
         (self.window, self.next) = (None, None);
         (self.window_bytes, self.appends, self.singles) = (WINDOW_BYTES_MIN, 0, 0);
         (self.reserved, self.is_whole) = (self.end, false);
-        if self.end < self.file.bytes_len()? { self.file.file.set_len(self.end) } else { Ok(()) }
+        let bytes_len = self.file.bytes_len()?;
+        let left = bytes_len.saturating_sub(bytes_max).max(self.end);
+        if left < bytes_len {
+            self.file.set_bytes_len(left)?;
+        }
+        Ok(left == self.end)
     }
 
     /// Ends the file, which another one follows. The disk learns of its length first: after a power cut a file that is shorter than it was would
@@ -647,10 +654,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let mut appender = appender_upto(&folder, 40_000_000);
         appender.append(&[&[7; 1000]]).expect("appends");
-        appender.reserve_whole(80_000_000);
+        let much = crate::os::disk_space(folder.path()).expect("a disk").bytes_usable / 4;
+        assert!(!appender.file().allocate_whole(1000, FullLen { bytes_min: much, bytes_max: much }));
         assert_eq!(appender.file().bytes_len().expect("a length"), 1000, "others need the disk");
-        appender.reserve_whole(1 << 40);
-        assert_eq!(appender.file().bytes_len().expect("a length"), windows_end_of(40_000_000));
+        appender.reserve_whole(FullLen { bytes_min: 39_000_000, bytes_max: 40_000_000 });
+        assert_eq!(appender.file().bytes_len().expect("a length"), 39_000_000);
         for _ in 0..100 {
             appender.append(&[&[7; 100_000]]).expect("appends");
         }

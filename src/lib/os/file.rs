@@ -5,11 +5,11 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSliceMut};
 use std::os::fd::{AsRawFd as _, BorrowedFd};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WRITE, c_long, sync_file_range, syscall, sysconf};
+use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
 use nix::sys::sendfile::sendfile64;
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -71,16 +71,44 @@ impl LogFile {
 
     /// Has the disk begin to write a range, and does not wait for it. Proves nothing: [`LogFile::sync`] does.
     pub(super) fn start_write_back(&self, from: u64, bytes_len: u64) -> io::Result<()> {
-        let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
-        // SAFETY: the call takes no pointer, and the descriptor is open as long as `self.file` is.
-        let done = unsafe { sync_file_range(self.file.as_raw_fd(), signed(from)?, signed(bytes_len)?, SYNC_FILE_RANGE_WRITE) };
-        if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+        sync_range(&self.file, from, bytes_len, SYNC_FILE_RANGE_WRITE)
+    }
+
+    /// Whether no name leads to it any more.
+    pub fn is_deleted(&self) -> bool {
+        self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     /// Brings the bytes and the length to the disk.
     pub fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
+}
+
+/// Two such parts are on their way to the disk at a time: enough to keep it at work.
+const GENTLE_BYTES: u64 = 8 << 20;
+
+/// Has the disk write the file at `path` part by part, and waits for it; ends where the file is deleted. A sync alone would queue all of it at
+/// once, and whoever else needs the disk would stand behind that.
+///
+/// Proves nothing. The kernel tells a failure once to each who has the file open, so it is opened anew here: a [`LogFile`] that was open before
+/// still hears of it in its next sync.
+pub fn write_back_gently(path: &Path) -> io::Result<()> {
+    let own = LogFile { file: File::open(path)? };
+    for part in (0..own.bytes_len()?.div_ceil(GENTLE_BYTES)).take_while(|_| !own.is_deleted()) {
+        own.start_write_back(part * GENTLE_BYTES, GENTLE_BYTES)?;
+        if let Some(before) = part.checked_sub(1) {
+            sync_range(&own.file, before * GENTLE_BYTES, GENTLE_BYTES, SYNC_FILE_RANGE_WAIT_BEFORE)?;
+        }
+    }
+    Ok(())
+}
+
+fn sync_range(file: &File, from: u64, bytes_len: u64, how: c_uint) -> io::Result<()> {
+    let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
+    // SAFETY: the call takes no pointer, and the descriptor is borrowed, hence open.
+    let done = unsafe { sync_file_range(file.as_raw_fd(), signed(from)?, signed(bytes_len)?, how) };
+    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Published bytes of a file: they are never written again, so that they may be sent from the page cache.

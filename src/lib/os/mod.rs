@@ -10,6 +10,7 @@ mod listener;
 mod map;
 mod memory;
 mod socket;
+mod space;
 
 pub use appender::{Appender, PrefaultJob, WINDOW_BYTES_MAX, WriteBack};
 pub use child::end_with_us;
@@ -17,8 +18,9 @@ pub use disk::{Disk, FolderDisk};
 pub use durable::{
     DiskSpace, LockFile, boot_id, disk_space, is_out_of_files, remove_tree, replace_file, sync_all, sync_folder, write_file,
 };
-pub use file::{FileSlice, LogFile, PAGE_BYTES, sendfile};
+pub use file::{FileSlice, LogFile, PAGE_BYTES, sendfile, write_back_gently};
 pub use listener::inherited_listener;
 pub use map::ReadMap;
 pub use memory::PrivateMemory;
 pub use socket::unsent_bytes;
+pub use space::FullLen;

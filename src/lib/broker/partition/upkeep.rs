@@ -1,21 +1,57 @@
 //! What is done to a partition's log beside requests: syncs, compaction, retention. The lock is held to get a job and to report on it, never
 //! while it runs. Must never know when any of this is due.
 
-use crate::log::{FlushJob, Housekeeping, LogError};
+use crate::log::{FlushJob, Housekeeping, Log, LogError, SpareJob};
+use crate::os::PrefaultJob;
 use crate::types::WallMs;
 
 use super::Partition;
 
+/// What an append leaves to other threads.
+pub(super) struct Chores {
+    prefault: Option<PrefaultJob>,
+    spare: Option<SpareJob>,
+    has_rolled: bool,
+}
+
+impl Chores {
+    /// Those of a log that had `segments_count` segments before.
+    pub(super) fn after_append(log: &mut Log, segments_count: usize, now: WallMs) -> Chores {
+        Chores { prefault: log.prefault_job(), spare: log.spare_job(now), has_rolled: segments_count < log.segments_count() }
+    }
+}
+
 impl Partition {
+    /// Sets them under way; to be called without the lock.
+    pub(super) fn begin(&self, chores: Chores) {
+        if let Some(job) = chores.prefault {
+            tokio::task::spawn_blocking(move || job.run());
+        }
+        if let Some(job) = chores.spare {
+            tokio::task::spawn_blocking(move || job.run());
+        }
+        if chores.has_rolled {
+            self.rolled.notify_one();
+        }
+    }
+
     /// What is due: to be called about once a second.
     pub fn housekeeping(&self, now: WallMs, retention: bool) -> Result<Housekeeping, LogError> {
         let mut guard = self.lock();
         let state = &mut *guard;
         let high_watermark = state.replica.high_watermark();
-        match &mut state.log {
-            Some(log) => log.housekeeping(now, high_watermark, retention),
-            None => Ok(Housekeeping::default()),
+        let Some(log) = &mut state.log else { return Ok(Housekeeping::default()) };
+        if log.has_closed_unsynced() {
+            // A start or retention left them, or a sync that found no descriptor.
+            self.rolled.notify_one();
         }
+        log.housekeeping(now, high_watermark, retention)
+    }
+
+    /// Brings the closed segments to the disk, on this thread.
+    pub fn flush_closed(&self, now: WallMs) -> Result<(), LogError> {
+        let job = self.with_log(Log::closed_flush_job).transpose()?.flatten();
+        job.map_or(Ok(()), |job| self.flush(job, now))
     }
 
     /// Runs a flush on this thread and takes note of it.

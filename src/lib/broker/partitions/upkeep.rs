@@ -8,25 +8,27 @@ use super::{Partition, Partitions};
 impl Partitions {
     /// Rolls, syncs and, where it is time for it, retention that are due, of all partitions. Blocks.
     pub fn housekeeping(&self, clock: &dyn Clock, retention: bool) -> Result<(), LogError> {
-        let mut first_error = Ok(());
-        for partition in self.table().partitions() {
-            // One partition's trouble is not the others'.
-            if let Err(error) = self.housekeeping_of(partition, clock, retention) {
-                first_error = first_error.and(Err(error));
-            }
-        }
-        first_error
+        self.round(|partition| self.housekeeping_of(partition, clock, retention))
+    }
+
+    /// Waits until [`Partitions::flush_closed`] may have something to do.
+    pub async fn rolled(&self) {
+        self.rolled.notified().await;
+    }
+
+    /// Brings the closed segments of all partitions to the disk, one after the other. Blocks.
+    pub fn flush_closed(&self, clock: &dyn Clock) -> Result<(), LogError> {
+        self.round(|partition| partition.flush_closed(clock.wall()))
     }
 
     /// Compaction of all partitions that are kept so, one after the other. Blocks.
     pub fn compact(&self, clock: &dyn Clock) -> Result<(), LogError> {
-        let mut first_error = Ok(());
-        for partition in self.table().partitions() {
-            if let Err(error) = partition.compact(clock.wall()) {
-                first_error = first_error.and(Err(error));
-            }
-        }
-        first_error
+        self.round(|partition| partition.compact(clock.wall()))
+    }
+
+    /// One partition's trouble is not the others': all have their turn, and the first error is returned.
+    fn round(&self, work: impl Fn(&Partition) -> Result<(), LogError>) -> Result<(), LogError> {
+        self.table().partitions().map(|partition| work(partition)).fold(Ok(()), Result::and)
     }
 
     fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Result<(), LogError> {

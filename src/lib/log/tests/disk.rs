@@ -114,34 +114,18 @@ fn only_snapshots_that_are_of_use_stay() {
 }
 
 #[test]
-fn a_segment_that_fills_within_seconds_gets_its_space_at_once() {
+fn closed_segments_are_synced_without_the_active_one() {
     let folder = tempfile::tempdir().expect("a folder");
-    let config = config(&[("segment.bytes", "100000000")]);
-    let lengths = || {
-        let files = std::fs::read_dir(folder.path().join("t-0")).expect("a folder").map(|file| file.expect("a file").path());
-        let mut logs: Vec<_> = files.filter(|path| path.extension().is_some_and(|kind| kind == "log")).collect();
-        logs.sort();
-        logs.iter().map(|path| std::fs::metadata(path).expect("a file").len()).collect::<Vec<_>>()
-    };
-    let mut log = open(folder.path(), &config, CLEAN);
-    let megabyte = vec![7; 1_000_000];
-    let batch = batch(&[&megabyte], NOW.0);
-    let append = |log: &mut Log, count: usize, now: WallMs| {
-        for _ in 0..count {
-            log.append_as_leader(&batch, epoch(0), now).expect("appends");
-        }
-    };
-    append(&mut log, 70, WallMs(NOW.0 + 60_000));
-    assert!(lengths()[0] < 71_000_000, "it lasts for a minute and more");
-    append(&mut log, 1, NOW);
-    assert!(99_000_000 < lengths()[0]);
-    append(&mut log, 30, NOW);
-    assert!(matches!(lengths()[..], [full, next] if full < 99_500_000 && 99_000_000 < next), "the next one has it from the start");
-    let end = log.end();
-    drop(log);
-    let log = open(folder.path(), &config, DIED);
-    assert_eq!(log.end(), end, "what was only allocated is no record");
-    assert_eq!(read_all(&log, Offset::ZERO, 8 << 20).len(), 101);
+    let mut log = open(folder.path(), &config(&[("segment.bytes", "1048576"), ("flush.ms", "1000")]), CLEAN);
+    for _ in 0..7 {
+        log.append_as_leader(&batch(&[&[1; 300_000]], NOW.0), epoch(0), NOW).expect("appends");
+    }
+    assert!(log.housekeeping(NOW, log.end(), false).expect("keeps house").flush.is_none());
+    let flushed = log.closed_flush_job().expect("is fine").expect("two are closed").run();
+    log.flushed(flushed, WallMs(NOW.0 + 900)).expect("is fine");
+    assert_eq!(log.recovery_point(), offset(6));
+    assert!(log.closed_flush_job().expect("is fine").is_none());
+    assert!(log.flush_due(WallMs(NOW.0 + 1000)), "the last record has waited for as long as it may");
 }
 
 /// Some file systems bring a name to the disk before the bytes, and segments that are trusted are not read.

@@ -326,7 +326,7 @@ fn segments_go_also_where_others_cannot_be_synced() {
         // The second time nothing was written since, and all files are closed.
         log.housekeeping(NOW, log.end(), false).expect("keeps house");
     }
-    log.set_config(config(&[("retention.bytes", "1000000")]));
+    log.set_config(config(&[("retention.bytes", "1000000"), ("flush.ms", "0")]));
     std::fs::rename(file(3, "log"), file(3, "aside")).expect("renames");
     std::fs::create_dir(file(3, "log")).expect("makes");
     let done = log.housekeeping(NOW, log.end(), true).expect("keeps house");

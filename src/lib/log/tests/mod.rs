@@ -6,6 +6,7 @@ mod follower;
 mod gathered;
 mod golden;
 mod model;
+mod spare;
 mod txn;
 
 use std::path::Path;

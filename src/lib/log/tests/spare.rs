@@ -1,0 +1,147 @@
+//! Disk space of logs that fill fast: when they get it, and that what is not used goes back.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::super::spare::SPARE_FILE;
+use super::*;
+
+const SEGMENT_BYTES: u64 = 80_000_000;
+const A_MINUTE_LATER: WallMs = WallMs(NOW.0 + 60_000);
+
+/// A log whose first segment has got 70 of its 80 MB in no time.
+fn fast() -> (TempDir, Log) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[("segment.bytes", &SEGMENT_BYTES.to_string())]), CLEAN);
+    append_megabytes(&mut log, 70);
+    (folder, log)
+}
+
+fn append_megabytes(log: &mut Log, count: usize) {
+    let batch = batch(&[&vec![7; 1_000_000]], NOW.0);
+    for _ in 0..count {
+        log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
+    }
+}
+
+fn append_small(log: &mut Log, now: WallMs) {
+    log.append_as_leader(&batch(&[b"small"], NOW.0), epoch(0), now).expect("appends");
+}
+
+/// By how much the active segment's file is longer than its batches.
+fn tail(log: &Log) -> u64 {
+    log.active().file(&log.folder).and_then(|file| file.bytes_len()).expect("a file") - log.active().bytes_len
+}
+
+fn has_spare(folder: &TempDir) -> bool {
+    let mut files = fs::read_dir(folder.path().join("t-0")).expect("a folder");
+    files.any(|file| file.expect("a file").file_name().to_string_lossy().starts_with(SPARE_FILE))
+}
+
+fn keep_house(log: &mut Log, now: WallMs) {
+    log.housekeeping(now, log.end(), false).expect("keeps house").removal.map_or(Ok(()), Removal::run).expect("removes");
+}
+
+fn reopen(folder: &TempDir, log: Log, opened: OpenAs) -> Log {
+    let config = Arc::clone(log.config());
+    drop(log);
+    open(folder.path(), &config, opened)
+}
+
+#[test]
+fn appends_that_allocate_get_the_space_of_a_fast_segment_at_once() {
+    let (_folder, mut log) = fast();
+    assert_eq!(tail(&log), 0, "large ones allocate nothing");
+    append_small(&mut log, A_MINUTE_LATER);
+    assert!(tail(&log) < 1_000_000, "it lasts for a minute and more");
+    append_small(&mut log, NOW);
+    assert!(8_000_000 < tail(&log));
+}
+
+#[test]
+fn what_a_start_finds_was_not_written_fast() {
+    let (folder, log) = fast();
+    let mut log = reopen(&folder, log, DIED);
+    append_small(&mut log, NOW);
+    assert_eq!(tail(&log), 0);
+    assert!(log.spare_job(NOW).is_none());
+}
+
+#[test]
+fn the_next_segment_has_its_space_from_the_start_and_no_tail_when_it_is_full() {
+    let (folder, mut log) = fast();
+    assert!(log.spare_job(A_MINUTE_LATER).is_none());
+    log.spare_job(NOW).expect("it is full soon").run();
+    assert!(log.spare_job(NOW).is_none());
+    append_megabytes(&mut log, 10);
+    assert!(77_000_000 < tail(&log) && !has_spare(&folder));
+    append_megabytes(&mut log, 78);
+    assert_eq!((log.segments_count(), tail(&log)), (2, 0));
+    log.spare_job(NOW).expect("it is full").run();
+    append_megabytes(&mut log, 1);
+    assert_eq!(log.segments_count(), 3);
+    for opened in [DIED, POWER] {
+        log = reopen(&folder, log, opened);
+        assert_eq!(read_all(&log, Offset::ZERO, 8 << 20).len(), 159, "what was only allocated is no record");
+    }
+}
+
+#[test]
+fn a_roll_needs_no_spare_that_is_late_or_gone() {
+    for is_late in [true, false] {
+        let (folder, mut log) = fast();
+        let mut job = log.spare_job(NOW);
+        if !is_late {
+            job.take().expect("it is full soon").run();
+            fs::remove_file(log.folder.join(SPARE_FILE)).expect("removes");
+        }
+        append_megabytes(&mut log, 10);
+        job.into_iter().for_each(SpareJob::run);
+        assert_eq!((log.segments_count(), tail(&log)), (2, 0));
+        assert_eq!(reopen(&folder, log, POWER).end(), offset(80));
+    }
+}
+
+#[test]
+fn a_spare_goes_when_the_log_rests_slows_down_or_is_closed() {
+    let (folder, mut log) = fast();
+    log.spare_job(NOW).expect("it is full soon").run();
+    keep_house(&mut log, NOW);
+    assert!(has_spare(&folder));
+    keep_house(&mut log, NOW);
+    assert!(!has_spare(&folder));
+
+    append_megabytes(&mut log, 1);
+    log.spare_job(NOW).expect("it is full soon").run();
+    keep_house(&mut log, A_MINUTE_LATER);
+    assert!(!has_spare(&folder));
+
+    log.spare_job(NOW).expect("it is full soon").run();
+    log.close(NOW).expect("closes");
+    assert!(!has_spare(&folder));
+}
+
+#[test]
+fn the_spare_of_an_earlier_run_is_removed_and_never_a_segment() {
+    let (folder, mut log) = fast();
+    log.spare_job(NOW).expect("it is full soon").run();
+    let mut log = reopen(&folder, log, POWER);
+    append_megabytes(&mut log, 10);
+    assert_eq!((log.segments_count(), tail(&log)), (2, 0));
+    keep_house(&mut log, NOW);
+    assert!(!has_spare(&folder));
+}
+
+/// Others wait for the log meanwhile.
+#[test]
+fn a_log_that_rests_gives_a_long_tail_back_in_steps() {
+    let (_folder, mut log) = fast();
+    log.spare_job(NOW).expect("it is full soon").run();
+    append_megabytes(&mut log, 10);
+    let tails = [(); 3].map(|()| {
+        keep_house(&mut log, NOW);
+        tail(&log) / 1_000_000
+    });
+    assert_eq!(tails, [77, 10, 0]);
+}
