@@ -8,6 +8,7 @@ use bytes::Bytes;
 use klog::types::WallMs;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::{FetchRequest, FetchResponse, RequestPartition, RequestTopic};
+use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest};
 use klog::wire::api::k03_metadata::{MetadataRequest, RequestTopic as MetadataTopic};
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::codec::Records;
@@ -249,4 +250,32 @@ fn the_recovery_point_follows_the_segments_that_are_closed() {
     }
     let noted = || std::fs::read_to_string(node.data().join("recovery-point-offset-checkpoint")).ok();
     until("two segments are noted as synced", LONG, || noted().filter(|noted| noted.contains("t 0 2\n")));
+}
+
+#[test]
+fn old_records_are_found_where_they_lie_on_the_disk_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path(), &[]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    with_topic(&mut raw, "t");
+    for seed in 0..100 {
+        raw.call(7, &produce("t", 1, batch(seed, 20_000)));
+    }
+    node.stop();
+    let node = Node::open(folder.path(), &[]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let file = File::open(node.data().join("t-0/00000000000000000000.log")).unwrap();
+    let evict = || posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
+    for (from, max_wait_ms, count) in [(50u8, 0, 1u8), (10, 50_000, 1), (30, 0, 40)] {
+        evict();
+        let answer = raw.call(11, &FetchRequest { max_bytes: i32::from(count) * 20_100, ..fetch("t", from.into(), 1, max_wait_ms) });
+        let want: Vec<u8> = (from..from + count).flat_map(|seed| batch(seed.into(), 20_000)).collect();
+        assert!(unstamped(&records(&answer)) == unstamped(&want), "from {from}");
+    }
+    evict();
+    let partitions = vec![k02::RequestPartition { timestamp: 1, ..k02::RequestPartition::default() }];
+    let topics = vec![k02::RequestTopic { name: "t".into(), partitions }];
+    let answer = raw.call(5, &ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() });
+    let found = &answer.topics[0].partitions[0];
+    assert_eq!((found.error_code, found.offset), (0, 0));
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
 use crate::log::{
-    AppendError, Appended, FlushJob, Log, LogConfig, LogError, ReadError, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
+    AppendError, Appended, FlushJob, Log, LogConfig, LogError, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
 };
 use crate::replica::{
     Acks, Assignment, CopyAsk, Effect, Event, IsrAnswer, LeaderSaid, Outcome, Refusal, Replica, ReplicaRules, Ticket, Todo,
@@ -461,7 +461,7 @@ impl Partition {
             (Reader::Consumer | Reader::Claims(_), Isolation::Uncommitted) => got.high_watermark,
             (Reader::Consumer | Reader::Claims(_), Isolation::Committed) => got.last_stable,
         };
-        (got.slice, got.has_more) = log.read_and_see(from, ask.bytes_max, upper, ask.first_batch_always)?;
+        (got.slice, got.has_more) = log.read_and_see(from, ask.bytes_max, upper, ask.first_batch_always, ask.source)?;
         if ask.isolation == Isolation::Committed {
             got.aborted = Some(match &got.slice {
                 Some(slice) => log.aborted_in(slice, from, upper)?,
@@ -528,6 +528,19 @@ impl Partition {
     /// Asks the log something, whoever leads.
     pub fn with_log<R>(&self, ask: impl FnOnce(&Log) -> R) -> Option<R> {
         self.lock().log.as_ref().map(ask)
+    }
+
+    /// The same for what may lie on the disk. Blocks while that is loaded, without the lock.
+    pub fn look_up<R>(&self, ask: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
+        let mut loads_count = 0;
+        loop {
+            match self.with_log(|log| ask(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
+                // What cannot be loaded is found out by the last try.
+                Err(ReadError::OnDisk(missing)) => drop(missing.load()),
+                found => return Ok(found?),
+            }
+            loads_count += 1;
+        }
     }
 
     /// The largest epoch not above `epoch` and its end, as the leader knows it (KIP-101).

@@ -165,7 +165,7 @@ pub fn outcome(outcome: replica::Outcome) -> ErrorCode {
 pub fn log_read(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        ReadError::Io(_) | ReadError::Damaged { .. } => ErrorCode::KafkaStorageError,
+        ReadError::Io(_) | ReadError::OnDisk(_) | ReadError::Damaged { .. } => ErrorCode::KafkaStorageError,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::os::Uncached;
 use crate::types::Offset;
 use crate::wire::records::RecordError;
 
@@ -122,6 +123,9 @@ pub enum ReadError {
     /// The file system said no.
     #[error("the log cannot be read: {0}")]
     Io(#[from] io::Error),
+    /// These bytes are needed, and the caller may not wait for the disk: it loads them without the lock, and asks again.
+    #[error("what is to be read is not in memory")]
+    OnDisk(Uncached),
     /// There is no batch where one must be.
     #[error("the segment from {segment} is damaged at byte {position}: {source}")]
     Damaged {

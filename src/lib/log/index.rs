@@ -15,7 +15,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use crate::os::ReadMap;
+use super::{ReadError, ReadFrom};
+use crate::os::{ReadMap, Uncached};
 
 /// Entries of `N` bytes: those in the file, then those in memory.
 #[derive(Debug)]
@@ -67,6 +68,15 @@ impl<const N: usize> IndexFile<N> {
         };
         let (file, _) = map.written(self.written * N).as_chunks();
         Ok(Entries { file, tail: &self.tail })
+    }
+
+    /// Before a search: [`ReadError::OnDisk`] where that could wait for the disk, and must not.
+    pub(super) fn check_at_hand(&self, source: ReadFrom, path: impl Fn() -> PathBuf) -> Result<(), ReadError> {
+        let bytes_len = self.entries(&path)?.file.len() * N;
+        if source == ReadFrom::Disk || self.map.get().is_none_or(|map| map.is_in_memory(bytes_len)) {
+            return Ok(());
+        }
+        Err(ReadError::OnDisk(Uncached::File(path())))
     }
 
     /// Adds an entry. It reaches the file now and then; a failure to write it is no error, for the next try comes.

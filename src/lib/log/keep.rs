@@ -8,7 +8,7 @@ use super::append::EPOCH_FILE;
 use super::error::io_at;
 use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
-use super::{FlushJob, Log, LogError};
+use super::{FlushJob, Log, LogError, ReadFrom};
 use crate::os::{Appender, WriteBack, remove_tree, write_file};
 use crate::types::{Offset, WallMs};
 
@@ -263,7 +263,7 @@ impl Log {
     /// Cuts the last segment before the batch that holds `to`.
     fn truncate_active(&mut self, to: Offset) -> io::Result<()> {
         let folder = Arc::clone(&self.folder);
-        let cut = self.active().find(to, &folder).map_err(io::Error::other)?;
+        let cut = self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(cut) = cut {
             self.active_mut().cut(cut.position, &folder)?;
         }

@@ -43,7 +43,7 @@ pub use index::AbortedTxn;
 pub use keep::{Housekeeping, Removal};
 pub use open::OpenAs;
 pub use producers::{Marker, ProducerView};
-pub use read::TimedOffset;
+pub use read::{ReadFrom, TimedOffset};
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate};

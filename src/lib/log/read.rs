@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::segment::{Found, Kind, Place, Segment};
 use super::{AbortedTxn, Log, ReadError};
-use crate::os::FileSlice;
-use crate::types::limits::UNCOMPRESSED_BYTES_MAX;
+use crate::os::{FileSlice, Uncached};
+use crate::types::limits::{LOADS_MAX, UNCOMPRESSED_BYTES_MAX};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 use crate::wire::records::{BatchView, TimestampType};
 
@@ -20,11 +20,27 @@ pub struct TimedOffset {
     pub epoch: Option<LeaderEpoch>,
 }
 
+/// Where a look-up may take bytes from. Whoever waits for the disk under a partition's lock has its producers wait too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// The page cache alone: what is missing is named by [`ReadError::OnDisk`].
+    Memory,
+    /// The disk, if need be.
+    Disk,
+}
+
+impl ReadFrom {
+    /// For who has loaded what was missing so many times. It comes to an end also where memory is so short that nothing stays there.
+    pub fn after_loads(count: u32) -> ReadFrom {
+        if count < LOADS_MAX { ReadFrom::Memory } else { ReadFrom::Disk }
+    }
+}
+
 impl Log {
     /// Whole batches from the one that holds `from` on, all of them below `upper` and in one segment: at most `bytes_max` bytes, but with
     /// `first_batch_always` one batch at least. `None`: there is nothing to read there yet, or no room for it.
     pub fn read(&self, from: Offset, bytes_max: usize, upper: Offset, first_batch_always: bool) -> Result<Option<FileSlice>, ReadError> {
-        self.read_and_see(from, bytes_max, upper, first_batch_always).map(|(slice, _)| slice)
+        self.read_and_see(from, bytes_max, upper, first_batch_always, ReadFrom::Disk).map(|(slice, _)| slice)
     }
 
     /// As [`Log::read`], and whether more could be read now: there are batches below `upper` that this one call does not give.
@@ -34,6 +50,7 @@ impl Log {
         bytes_max: usize,
         upper: Offset,
         first_batch_always: bool,
+        source: ReadFrom,
     ) -> Result<(Option<FileSlice>, bool), ReadError> {
         debug_assert!(!self.has_gathered(), "only what is written can be read");
         if from < self.start || self.end < from {
@@ -43,12 +60,15 @@ impl Log {
         if upper <= from {
             return Ok((None, false));
         }
+        if bytes_max == 0 && !first_batch_always {
+            return Ok((None, true));
+        }
         for (i, segment) in self.segments.iter().enumerate().skip(self.segment_of(from)) {
             if upper <= segment.base {
                 return Ok((None, false));
             }
             // Compaction may have left the segment without anything from `from` on.
-            let Some(first) = segment.find(from, &self.folder)? else { continue };
+            let Some(first) = segment.find(from, &self.folder, source)? else { continue };
             if upper <= first.last {
                 return Ok((None, false));
             }
@@ -56,7 +76,7 @@ impl Log {
             let (to, is_limited) = if segment_end <= upper && segment.bytes_len - first.position <= bytes_max as u64 {
                 (segment.bytes_len, false)
             } else {
-                self.read_end(segment, &first, bytes_max as u64, upper)?
+                self.read_end(segment, &first, bytes_max as u64, upper, source)?
             };
             if (bytes_max as u64) < to - first.position && !first_batch_always {
                 return Ok((None, true));
@@ -68,12 +88,19 @@ impl Log {
 
     /// Where the last whole batch ends that lies below `upper` and within `bytes_max`; the first one counts in any case. And whether `bytes_max`
     /// left one out.
-    fn read_end(&self, segment: &Segment, first: &Found, bytes_max: u64, upper: Offset) -> Result<(u64, bool), ReadError> {
+    fn read_end(
+        &self,
+        segment: &Segment,
+        first: &Found,
+        bytes_max: u64,
+        upper: Offset,
+        source: ReadFrom,
+    ) -> Result<(u64, bool), ReadError> {
         let limit = first.position.saturating_add(bytes_max).min(segment.bytes_len);
         let by_offset = segment.position_before(upper, &self.folder)?;
         let begin = segment.position_at_most(limit, &self.folder)?.min(by_offset).max(first.position);
         let (mut to, mut is_limited) = (first.end.max(begin), false);
-        for place in segment.places(begin, &self.folder)? {
+        for place in segment.places(begin, &self.folder)?.read_from(source) {
             let place = place?;
             // The first one, whatever its size.
             if place.end() <= to {
@@ -90,18 +117,18 @@ impl Log {
     }
 
     /// The first record at or after the log's start whose time is `at` or later; `None` where the first such lies at `upper` or behind.
-    pub fn offset_for_time(&self, at: WallMs, upper: Offset) -> Result<Option<TimedOffset>, ReadError> {
+    pub fn offset_for_time(&self, at: WallMs, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
         for segment in &self.segments[self.segment_of(self.start)..] {
             if segment.youngest(&self.folder)?.is_none_or(|youngest| youngest.timestamp < at.0) {
                 continue;
             }
-            let from = segment.position_before_time(at, &self.folder)?.max(segment.position_before(self.start, &self.folder)?);
-            for place in segment.places(from, &self.folder)? {
+            let from = segment.position_before_time(at, &self.folder, source)?.max(segment.position_before(self.start, &self.folder)?);
+            for place in segment.places(from, &self.folder)?.read_from(source) {
                 let place = place?;
                 if place.header.max_timestamp < at.0 || place.header.last_offset() < self.start.get() {
                     continue;
                 }
-                if let Some(found) = self.read_record(segment, &place, |timestamp| at.0 <= timestamp)? {
+                if let Some(found) = self.read_record(segment, &place, source, |timestamp| at.0 <= timestamp)? {
                     return Ok(Some(found).filter(|found| found.offset < upper));
                 }
             }
@@ -110,23 +137,23 @@ impl Log {
     }
 
     /// The first record with the largest timestamp of the log; `None` where no record has one, or where it lies at `upper` or behind.
-    pub fn offset_of_max_time(&self, upper: Offset) -> Result<Option<TimedOffset>, ReadError> {
+    pub fn offset_of_max_time(&self, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
         let Some((first, others)) = self.segments[self.segment_of(self.start)..].split_first() else { return Ok(None) };
         let others = self.youngest_segment(others)?;
         let mut found = None;
         if let Some(youngest) = first.youngest(&self.folder)?
             && others.is_none_or(|(timestamp, _)| timestamp <= youngest.timestamp)
         {
-            found = self.first_of_time(first, youngest.timestamp)?;
+            found = self.first_of_time(first, youngest.timestamp, source)?;
             if found.is_none() {
                 // That one was deleted, with all before the log's start.
-                found = self.youngest_left(first)?.map_or(Ok(None), |timestamp| self.first_of_time(first, timestamp))?;
+                found = self.youngest_left(first, source)?.map_or(Ok(None), |timestamp| self.first_of_time(first, timestamp, source))?;
             }
         }
         if let Some((timestamp, segment)) = others
             && found.is_none_or(|found| found.timestamp < timestamp)
         {
-            found = self.first_of_time(segment, timestamp)?;
+            found = self.first_of_time(segment, timestamp, source)?;
         }
         Ok(found.filter(|found| found.offset < upper))
     }
@@ -145,15 +172,15 @@ impl Log {
     }
 
     /// The largest timestamp of what the log's start has left of a segment.
-    fn youngest_left(&self, segment: &Segment) -> Result<Option<i64>, ReadError> {
+    fn youngest_left(&self, segment: &Segment, source: ReadFrom) -> Result<Option<i64>, ReadError> {
         let mut most = None;
-        for place in segment.places(segment.position_before(self.start, &self.folder)?, &self.folder)? {
+        for place in segment.places(segment.position_before(self.start, &self.folder)?, &self.folder)?.read_from(source) {
             let place = place?;
             if self.start.get() <= place.header.base_offset {
                 most = most.max(Some(place.header.max_timestamp));
             } else if self.start.get() <= place.header.last_offset() {
                 // Its header speaks of deleted records, too.
-                self.read_record(segment, &place, |timestamp| {
+                self.read_record(segment, &place, source, |timestamp| {
                     most = most.max(Some(timestamp));
                     false
                 })?;
@@ -163,12 +190,13 @@ impl Log {
     }
 
     /// The first record of a segment with that timestamp, which is the largest there.
-    fn first_of_time(&self, segment: &Segment, timestamp: i64) -> Result<Option<TimedOffset>, ReadError> {
-        for place in segment.places(segment.position_before_time(WallMs(timestamp), &self.folder)?, &self.folder)? {
+    fn first_of_time(&self, segment: &Segment, timestamp: i64, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
+        for place in segment.places(segment.position_before_time(WallMs(timestamp), &self.folder, source)?, &self.folder)?.read_from(source)
+        {
             let place = place?;
             if timestamp <= place.header.max_timestamp
                 && self.start.get() <= place.header.last_offset()
-                && let Some(found) = self.read_record(segment, &place, |t| t == timestamp)?
+                && let Some(found) = self.read_record(segment, &place, source, |t| t == timestamp)?
             {
                 return Ok(Some(found));
             }
@@ -177,7 +205,13 @@ impl Log {
     }
 
     /// The first record of a batch, not before the log's start, whose time is as wanted.
-    fn read_record(&self, segment: &Segment, place: &Place, mut wanted: impl FnMut(i64) -> bool) -> Result<Option<TimedOffset>, ReadError> {
+    fn read_record(
+        &self,
+        segment: &Segment,
+        place: &Place,
+        source: ReadFrom,
+        mut wanted: impl FnMut(i64) -> bool,
+    ) -> Result<Option<TimedOffset>, ReadError> {
         let damaged = |source| ReadError::Damaged { segment: segment.base, position: place.position, source };
         let header = &place.header;
         let epoch = LeaderEpoch::new(header.leader_epoch);
@@ -185,7 +219,11 @@ impl Log {
         if header.attributes.timestamp_type() == TimestampType::LogAppendTime && self.start.get() <= header.base_offset {
             return Ok(timed(header.base_offset, header.max_timestamp).filter(|_| wanted(header.max_timestamp)));
         }
-        let bytes = segment.slice(place.position, place.end(), &self.folder)?.to_vec()?;
+        let slice = segment.slice(place.position, place.end(), &self.folder)?;
+        let bytes = match source {
+            ReadFrom::Memory => slice.to_vec_cached()?.ok_or(ReadError::OnDisk(Uncached::Slice(slice)))?,
+            ReadFrom::Disk => slice.to_vec()?,
+        };
         let unpacked = BatchView::first(&bytes).and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
         for record in unpacked.records() {
             let record = record.map_err(damaged)?;

@@ -10,7 +10,8 @@ use std::sync::{Arc, OnceLock};
 use super::error::ReadError;
 use super::index::{AbortedTxn, OffsetEntry, OffsetIndex, TimeEntry, TimeIndex, TxnIndex};
 use super::pieces::Pieces;
-use crate::os::{FileSlice, LogFile};
+use super::read::ReadFrom;
+use crate::os::{FileSlice, LogFile, Uncached};
 use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchHeader, HEADER_LEN, RecordError};
 
@@ -403,27 +404,30 @@ impl Segment {
     }
 
     /// Where to begin to look for a record of time `at` or later.
-    pub(super) fn position_before_time(&self, at: WallMs, folder: &Path) -> io::Result<u64> {
+    pub(super) fn position_before_time(&self, at: WallMs, folder: &Path, source: ReadFrom) -> Result<u64, ReadError> {
+        self.times.check_at_hand(source, || Kind::TimeIndex.path(folder, self.base))?;
+        self.offsets.check_at_hand(source, || Kind::Index.path(folder, self.base))?;
         let entries = self.times.entries(|| Kind::TimeIndex.path(folder, self.base))?;
         let after = entries.partition_point(|entry| TimeEntry::from_bytes(entry).timestamp < at.0);
         let from = entries.before(after).map(|entry| self.absolute(TimeEntry::from_bytes(entry).relative));
-        from.map_or(Ok(0), |from| self.position_before(from, folder))
+        Ok(from.map_or(Ok(0), |from| self.position_before(from, folder))?)
     }
 
     /// The batches from `position` on, headers only.
     pub(super) fn places<'a>(&'a self, position: u64, folder: &Path) -> io::Result<Places<'a>> {
-        Ok(Places { segment: self, file: self.file(folder)?, position, chunk: Vec::new(), chunk_at: 0 })
+        Ok(Places { segment: self, file: self.file(folder)?, source: ReadFrom::Disk, position, chunk: Vec::new(), chunk_at: 0 })
     }
 
     /// The first batch that holds `offset` or a later one; `None` where the segment ends before.
-    pub(super) fn find(&self, offset: Offset, folder: &Path) -> Result<Option<Found>, ReadError> {
+    pub(super) fn find(&self, offset: Offset, folder: &Path, source: ReadFrom) -> Result<Option<Found>, ReadError> {
         if self.recent.front().is_some_and(|oldest| oldest.base <= offset) {
             return Ok(self.recent.get(self.recent.partition_point(|found| found.last < offset)).copied());
         }
         if let Some(following) = self.following.get().filter(|found| found.base <= offset && offset <= found.last) {
             return Ok(Some(following));
         }
-        for place in self.places(self.position_before(offset, folder)?, folder)? {
+        self.offsets.check_at_hand(source, || Kind::Index.path(folder, self.base))?;
+        for place in self.places(self.position_before(offset, folder)?, folder)?.read_from(source) {
             let place = place?;
             if offset.get() <= place.header.last_offset() {
                 return Ok(place.found());
@@ -476,14 +480,21 @@ fn copy_bytes(file: &LogFile, bytes_len: u64, to: &Path) -> io::Result<()> {
 pub(super) struct Places<'a> {
     segment: &'a Segment,
     file: &'a Arc<LogFile>,
+    source: ReadFrom,
     position: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
 }
 
 const CHUNK_BYTES: usize = 4096;
+/// Where a header is not in memory, so much is asked for: those behind it are needed next.
+const LOADED_BYTES: usize = 64 << 10;
 
 impl Places<'_> {
+    pub(super) fn read_from(self, source: ReadFrom) -> Self {
+        Places { source, ..self }
+    }
+
     fn header(&mut self) -> Result<BatchHeader, ReadError> {
         let offset_in = |places: &Self| places.position.checked_sub(places.chunk_at).and_then(|at| usize::try_from(at).ok());
         let held = |places: &Self| offset_in(places).is_some_and(|at| at + HEADER_LEN <= places.chunk.len());
@@ -491,7 +502,12 @@ impl Places<'_> {
             let left = usize::try_from(self.segment.bytes_len - self.position).map_err(io::Error::other)?;
             self.chunk.resize(left.min(CHUNK_BYTES), 0);
             self.chunk_at = self.position;
-            self.file.read_at(self.position, &mut self.chunk)?;
+            if self.source == ReadFrom::Disk {
+                self.file.read_at(self.position, &mut self.chunk)?;
+            } else if !self.file.read_cached_at(self.position, &mut self.chunk)? {
+                let (file, bytes_len) = (Arc::clone(self.file), left.min(LOADED_BYTES));
+                return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len })));
+            }
         }
         let at = offset_in(self).unwrap_or(0);
         let damaged = |source| ReadError::Damaged { segment: self.segment.base, position: self.position, source };

@@ -6,7 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, IoSliceMut};
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
@@ -43,6 +43,16 @@ impl LogFile {
     /// Fills `into` from `position`; an error where the file ends before.
     pub fn read_at(&self, position: u64, into: &mut [u8]) -> io::Result<()> {
         self.file.read_exact_at(into, position)
+    }
+
+    /// As [`LogFile::read_at`], unless that would wait for the disk: returns whether `into` is filled. Where the file system cannot say, it waits.
+    pub fn read_cached_at(&self, position: u64, into: &mut [u8]) -> io::Result<bool> {
+        match preadv2(&self.file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT) {
+            Ok(bytes_len) if bytes_len == into.len() => Ok(true),
+            // A file that ends too soon is an error, and no reason to come again.
+            Ok(_) | Err(Errno::AGAIN) if position + into.len() as u64 <= self.bytes_len()? => Ok(false),
+            Ok(_) | Err(_) => self.read_at(position, into).map(|()| true),
+        }
     }
 
     /// Reads at most `into.len()` bytes from `position` and returns how many there were.
@@ -137,6 +147,12 @@ impl FileSlice {
         self.read_at(0, &mut bytes)?;
         Ok(bytes)
     }
+
+    /// The same; `None` where that would wait for the disk.
+    pub fn to_vec_cached(&self) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = vec![0; self.bytes_len];
+        Ok(self.file.read_cached_at(self.position, &mut bytes)?.then_some(bytes))
+    }
 }
 
 /// A page of the page cache. Where pages are larger, the bytes are sent all the same.
@@ -153,6 +169,8 @@ struct CacheStat {
     others: [u64; 4],
 }
 
+/// Below this a slice is cheaper to copy than to send from its file (design D9).
+pub const SENDFILE_BYTES_MIN: usize = 32 << 10;
 /// How much is read at a time to have it in memory.
 const LOAD_BYTES: usize = 128 << 10;
 
@@ -179,7 +197,12 @@ impl FileSlice {
             preadv2(&self.file.file, &mut [IoSliceMut::new(&mut byte)], position, ReadWriteFlags::NOWAIT) != Err(Errno::AGAIN)
         };
         // The kernel gives back memory by the page, so any of them may be missing.
-        self.is_cached(last).unwrap_or_else(|| is_there(self.position) && is_there(last))
+        match self.is_cached(last) {
+            // Pages count from when the disk is asked for them, which the try to copy a small slice has just done.
+            Some(true) => SENDFILE_BYTES_MIN <= self.bytes_len || is_there(last),
+            Some(false) => false,
+            None => is_there(self.position) && is_there(last),
+        }
     }
 
     /// Whether all pages up to that of the byte at `last` are in the page cache; `None` where the kernel does not say.
@@ -201,6 +224,25 @@ impl FileSlice {
             self.file.read_at(self.position + from as u64, &mut scratch[..left.min(LOAD_BYTES)])?;
         }
         Ok(())
+    }
+}
+
+/// What somebody needs, and the page cache does not have.
+#[derive(Clone, Debug)]
+pub enum Uncached {
+    /// These bytes.
+    Slice(FileSlice),
+    /// All of a file. It takes no descriptor until it is loaded: there may be thousands.
+    File(PathBuf),
+}
+
+impl Uncached {
+    /// Brings it into the page cache. Blocks while the disk reads.
+    pub fn load(&self) -> io::Result<()> {
+        match self {
+            Uncached::Slice(slice) => slice.load(),
+            Uncached::File(path) => io::copy(&mut File::open(path)?, &mut io::sink()).map(drop),
+        }
     }
 }
 

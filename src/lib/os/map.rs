@@ -6,6 +6,9 @@ use std::io;
 use std::path::Path;
 
 use memmap2::{Mmap, MmapOptions};
+use nix::libc::mincore;
+
+use super::PAGE_BYTES;
 
 /// The first `capacity` bytes of a file, mapped before they exist: those that were written can be read without a call.
 #[derive(Debug)]
@@ -27,6 +30,16 @@ impl ReadMap {
     /// How many bytes it can ever show.
     pub fn capacity(&self) -> usize {
         self.map.len()
+    }
+
+    /// Whether the first `bytes_len` bytes lie in the page cache. Where the system does not say, they count as there.
+    pub fn is_in_memory(&self, bytes_len: usize) -> bool {
+        let bytes_len = bytes_len.min(self.map.len());
+        let mut pages = vec![1u8; bytes_len.div_ceil(PAGE_BYTES)];
+        // SAFETY: the range lies in the map, which begins with a page. The call writes one byte for each page, and no page is smaller than
+        // `PAGE_BYTES`.
+        let done = unsafe { mincore(self.map.as_ptr().cast_mut().cast(), bytes_len, pages.as_mut_ptr()) };
+        done != 0 || pages.iter().all(|page| page & 1 == 1)
     }
 
     /// The first `bytes_len` bytes, all of which the caller has seen written to the file. Fewer where the map is smaller.

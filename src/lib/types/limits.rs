@@ -83,3 +83,7 @@ pub const STRANGERS_MAX: usize = 64;
 pub const TRANSACTIONS_AT_ONCE_MAX: usize = 256;
 /// The most that a pattern of a request may take once it is compiled, in bytes.
 pub const PATTERN_BYTES_MAX: usize = 1 << 20;
+/// Partitions for which one fetch has something loaded from the disk at a time.
+pub const LOADED_PARTITIONS_MAX: usize = 256;
+/// How often one read has something loaded from the disk and asks again, before it waits for the disk under the lock.
+pub const LOADS_MAX: u32 = 8;

@@ -7,8 +7,10 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::access::AclOperation;
-use crate::os::FileSlice;
+use crate::log::{ReadError, ReadFrom};
+use crate::os::{FileSlice, SENDFILE_BYTES_MIN, Uncached};
 use crate::replica::Refusal;
+use crate::types::limits::LOADED_PARTITIONS_MAX;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
 use crate::wire::api::k01_fetch::{
     FetchRequest, FetchResponse, RequestPartition, ResponseAbortedTransaction, ResponseCurrentLeader, ResponseDivergingEpoch,
@@ -33,8 +35,6 @@ const TOPIC_ID_VERSION: i16 = 13;
 const ANY_REPLICA_VERSION: i16 = 11;
 /// First version that tells who leads now (KIP-951).
 const CURRENT_LEADER_VERSION: i16 = 16;
-/// From here on records go from the file to the socket; fewer are cheaper to copy (D9).
-const SENDFILE_BYTES_MIN: usize = 32 << 10;
 /// Of one answer no more than this is copied, however many partitions have a little: what a client does not read lies in memory until it does.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
@@ -49,6 +49,8 @@ struct Fetch {
     by: Reader,
     /// The rack of a consumer that may be sent to a replica there.
     rack: Option<String>,
+    /// How often something had to be loaded from the disk before the partitions could say where their batches lie.
+    loads_count: u32,
 }
 
 /// Who reads. How far a replica is counts only from a node that has proven which one it is: clients can name any.
@@ -76,6 +78,10 @@ struct Tried {
     hopeful: bool,
     /// Bytes for a replica that a throttle slows down.
     throttled_len: usize,
+    /// What has to be in memory first. A try with any of that is no answer.
+    on_disk: Vec<Uncached>,
+    /// How many bytes the partitions that lack it may add to the answer.
+    on_disk_len: usize,
 }
 
 /// What a throttle of this node means for the replica that asks.
@@ -124,6 +130,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
         bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
         bytes_max,
         isolation,
+        loads_count: 0,
         by: reader_of(cx, &request, now),
         rack: (ANY_REPLICA_VERSION <= version && !request.rack_id.is_empty() && cx.node.settings().rack_aware).then_some(request.rack_id),
     };
@@ -134,7 +141,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     }
     let tried = fetch.attempt(&cx.node.partitions.table());
     let waits = 0 < request.max_wait_ms && tried.hopeful && !tried.urgent && tried.bytes_len < fetch.bytes_min;
-    if !waits {
+    if !waits && tried.on_disk.is_empty() {
         return Step::Done(fetch.answer(tried));
     }
     let deadline = now.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
@@ -223,7 +230,7 @@ impl Fetch {
     fn attempt(&self, table: &Table) -> Tried {
         let wanted = &self.context.wanted;
         let parts = Vec::with_capacity(wanted.len());
-        let mut tried = Tried { parts, bytes_len: 0, urgent: false, hopeful: false, throttled_len: 0 };
+        let mut tried = Tried { parts, bytes_len: 0, urgent: false, hopeful: false, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
         let throttle = self.throttle();
         for (topic, asked) in wanted {
             let mut is_throttled = false;
@@ -242,7 +249,7 @@ impl Fetch {
                             (ask.bytes_max, ask.first_batch_always) = (0, false);
                         }
                     }
-                    match partition.read(&ask) {
+                    match self.attempt_read(partition, ask, &mut tried) {
                         Ok(got) => match self.nearer(partition, asked.fetch_offset) {
                             Some(nearer) => Part::Nearer(Box::new(got), nearer),
                             None => Part::Got(Box::new(got)),
@@ -266,6 +273,20 @@ impl Fetch {
             tried.parts.push(part);
         }
         tried
+    }
+
+    /// Reads one partition, and notes what it lacks. An answer that is half full does not wait for the disk any further: of a thousand
+    /// partitions few have room in it, and the others come first in a later fetch.
+    fn attempt_read(&self, partition: &Partition, ask: ReadAsk, tried: &mut Tried) -> Result<ReadGot, PartitionReadError> {
+        let read = partition.read(&ask);
+        if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
+            if self.bytes_max / 2 < tried.bytes_len + tried.on_disk_len || LOADED_PARTITIONS_MAX <= tried.on_disk.len() {
+                return partition.read(&ReadAsk { bytes_max: 0, first_batch_always: false, ..ask });
+            }
+            tried.on_disk.push(missing.clone());
+            tried.on_disk_len += ask.bytes_max;
+        }
+        read
     }
 
     /// The replica that a consumer is sent to by the partition's leader: one that is in sync in the consumer's rack, where the leader is not,
@@ -311,6 +332,7 @@ impl Fetch {
             epoch: LeaderEpoch::new(asked.current_leader_epoch),
             last_epoch: LeaderEpoch::new(asked.last_fetched_epoch),
             any_replica: ANY_REPLICA_VERSION <= self.version,
+            source: ReadFrom::after_loads(self.loads_count),
         }
     }
 
@@ -331,6 +353,12 @@ impl Fetch {
         loop {
             // Watching began before this look, so nothing that comes after it is missed.
             let tried = self.attempt(&self.cx.node.partitions.table());
+            if !tried.on_disk.is_empty() {
+                // What cannot be loaded is found out by the last try.
+                let _ = tokio::task::spawn_blocking(move || tried.on_disk.iter().for_each(|missing| drop(missing.load()))).await;
+                self.loads_count += 1;
+                continue;
+            }
             let is_released = parked.as_ref().is_some_and(Parked::is_released);
             if !tried.hopeful || tried.urgent || self.bytes_min <= tried.bytes_len || timer.is_elapsed() || is_released {
                 drop(watching);
@@ -408,20 +436,8 @@ fn partition_answer(version: i16, index: i32, part: Part, slices: &mut Vec<FileS
             return ResponsePartition { preferred_read_replica: nearer.get(), ..answer };
         }
     };
-    let records = match got.slice {
-        None => Records::EMPTY,
-        Some(slice) if slice.bytes_len < SENDFILE_BYTES_MIN && *copied < COPIED_BYTES_MAX => match slice.to_vec() {
-            Ok(bytes) => {
-                *copied += bytes.len();
-                Records::Here(bytes.into())
-            }
-            Err(_) => return error_partition(index, ErrorCode::KafkaStorageError),
-        },
-        Some(slice) => {
-            let bytes_len = slice.bytes_len;
-            slices.push(slice);
-            Records::Elsewhere { slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"), bytes_len }
-        }
+    let Ok(records) = got.slice.map_or(Ok(Records::EMPTY), |slice| partition_answer_records(slice, slices, copied)) else {
+        return error_partition(index, ErrorCode::KafkaStorageError);
     };
     let aborted = got.aborted.map(|aborted| {
         let entries = aborted.into_iter();
@@ -440,6 +456,20 @@ fn partition_answer(version: i16, index: i32, part: Part, slices: &mut Vec<FileS
         records,
         ..ResponsePartition::default()
     }
+}
+
+/// A copy of few records that lie in memory; all others are left to the connection, which waits for the disk without holding anybody up.
+fn partition_answer_records(slice: FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
+    let bytes_len = slice.bytes_len;
+    if bytes_len < SENDFILE_BYTES_MIN
+        && *copied < COPIED_BYTES_MAX
+        && let Some(bytes) = slice.to_vec_cached()?
+    {
+        *copied += bytes_len;
+        return Ok(Records::Here(bytes.into()));
+    }
+    slices.push(slice);
+    Ok(Records::Elsewhere { slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"), bytes_len })
 }
 
 fn refused_partition(version: i16, index: i32, error: &PartitionReadError) -> ResponsePartition {

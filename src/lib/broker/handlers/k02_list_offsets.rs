@@ -160,19 +160,18 @@ fn find(partition: &Partition, place: Place, known: Option<LeaderEpoch>, sees: S
         Some(found) => Ok(Some((Some(found.timestamp), found.offset, found.epoch))),
         None => settled().map(|()| None).map_err(PartitionReadError::from),
     };
-    let gone = PartitionReadError::Gone;
     match place {
         Place::Latest => {
             settled()?;
             Ok(Some((None, upper, Some(marks.leader_epoch))))
         }
         Place::Earliest | Place::EarliestLocal => {
-            let epoch = partition.with_log(|log| log.epoch_at(marks.log_start)).ok_or(gone)?;
+            let epoch = partition.with_log(|log| log.epoch_at(marks.log_start)).ok_or(PartitionReadError::Gone)?;
             Ok(Some((None, marks.log_start, epoch.or(Some(marks.leader_epoch)))))
         }
-        Place::MaxTimestamp => timed(partition.with_log(|log| log.offset_of_max_time(upper)).ok_or(gone)??),
+        Place::MaxTimestamp => timed(partition.look_up(|log, source| log.offset_of_max_time(upper, source))?),
         Place::Tiered => Ok(None),
-        Place::Time(at) => timed(partition.with_log(|log| log.offset_for_time(at, upper)).ok_or(gone)??),
+        Place::Time(at) => timed(partition.look_up(|log, source| log.offset_for_time(at, upper, source))?),
     }
 }
 

@@ -1,6 +1,6 @@
 //! What a reader asks of a partition, and what it gets. Must never know how it is found.
 
-use crate::log::AbortedTxn;
+use crate::log::{AbortedTxn, ReadFrom};
 use crate::os::FileSlice;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
 
@@ -32,6 +32,8 @@ pub struct ReadAsk {
     pub last_epoch: Option<LeaderEpoch>,
     /// Whether a replica that does not lead may answer.
     pub any_replica: bool,
+    /// Whether the look-up may wait for the disk.
+    pub source: ReadFrom,
 }
 
 /// Who reads a partition.

@@ -104,7 +104,7 @@ fn compacted_records_are_found_by_time_after_a_power_cut() {
         std::fs::write(folder.path().join(format!("t-0/{:020}.{suffix}", 0)), b"").expect("empties");
     }
     let log = open(folder.path(), &small_config("compact"), OpenAs { recovery_point: end, ..POWER });
-    let found = log.offset_for_time(WallMs(NOW.0 + 1), end).expect("reads").expect("is there");
+    let found = log.offset_for_time(WallMs(NOW.0 + 1), end, ReadFrom::Disk).expect("reads").expect("is there");
     assert_eq!(found.offset, offset(1));
 }
 
@@ -188,7 +188,7 @@ fn a_crash_amid_an_exchange_loses_nothing() {
                 let last = segment.places(0, log.folder()).expect("opens").last().map(|place| place.expect("a batch").header.last_offset());
                 assert!(last.is_none_or(|last| last < next.base.get()), "{opened:?}, {taken} of {steps_count}: old segments stay");
             }
-            let found = log.offset_for_time(NOW, end).expect("reads").expect("is there");
+            let found = log.offset_for_time(NOW, end, ReadFrom::Disk).expect("reads").expect("is there");
             assert!(found.offset <= offset(1), "{opened:?}, {taken} of {steps_count}: {found:?}");
         }
         assert_eq!(steps_count, 16, "three segments become one");

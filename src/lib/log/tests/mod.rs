@@ -1,5 +1,6 @@
 //! The log against what it must be: a list of batches.
 
+mod cold;
 mod compact;
 mod disk;
 mod follower;
@@ -118,9 +119,9 @@ fn appended_batches_are_read_as_they_are_stored() {
         let bytes = slice.to_vec().expect("reads");
         let last = split_batches(&bytes).last().expect("one").expect("a batch").header().last_offset();
         // There is more only where a whole batch below the bound was left out.
-        let (_, more) = log.read_and_see(offset(at), usize::MAX, upper, true).expect("reads");
+        let (_, more) = log.read_and_see(offset(at), usize::MAX, upper, true, ReadFrom::Disk).expect("reads");
         assert_eq!(more, last + 2 < upper.get(), "{last} {upper}");
-        let (_, more) = log.read_and_see(offset(at), 1, upper, true).expect("reads");
+        let (_, more) = log.read_and_see(offset(at), 1, upper, true, ReadFrom::Disk).expect("reads");
         assert_eq!(more, at / 2 * 2 + 3 < upper.get(), "{at} {upper}");
         assert!(
             last < upper.get() && (upper.get() - last < 3 || log.segments.iter().any(|s| s.base == offset(last + 1))),
@@ -320,7 +321,7 @@ fn youngest_from(start: i64, batches: &[&[i64]], config: &Arc<LogConfig>) -> Opt
         log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
     }
     log.advance_start(offset(start)).expect("deletes");
-    let found = log.offset_of_max_time(log.end()).expect("reads");
+    let found = log.offset_of_max_time(log.end(), ReadFrom::Disk).expect("reads");
     found.map(|found| (found.offset.get(), found.timestamp))
 }
 

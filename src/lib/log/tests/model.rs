@@ -150,7 +150,7 @@ impl Run {
         }
         // Timestamps rise with offsets here: the record of a time is that of the offset.
         for (base, _, _) in want.iter().step_by(7) {
-            let found = log.offset_for_time(WallMs(NOW.0 + base), log.end()).expect("reads").expect("is there");
+            let found = log.offset_for_time(WallMs(NOW.0 + base), log.end(), ReadFrom::Disk).expect("reads").expect("is there");
             assert_eq!(found.offset.get(), *base.max(&model.start));
         }
     }

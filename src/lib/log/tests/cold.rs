@@ -1,0 +1,69 @@
+//! Look-ups in what is not in the page cache.
+
+use std::fs::File;
+
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+
+use super::super::segment::Kind;
+use super::*;
+use crate::os::{FileSlice, LogFile};
+
+/// Takes a file out of the page cache; returns whether the file system lets that happen.
+fn evict(path: &Path) -> bool {
+    let file = File::open(path).expect("opens");
+    file.sync_all().expect("syncs");
+    posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+    let file = Arc::new(LogFile::open(path).expect("opens"));
+    let mut byte = [0];
+    let can_tell = |last| !file.read_cached_at(last, &mut byte).expect("reads");
+    let is_gone = !FileSlice { file: Arc::clone(&file), position: 0, bytes_len: 1 }.is_in_memory();
+    // Some file systems never say that a read of a segment would wait.
+    is_gone && (path.extension() != Some("log".as_ref()) || file.bytes_len().ok().map(|len| len - 1).is_some_and(can_tell))
+}
+
+/// With each of these files on the disk alone, the look-up names what it lacks, and finds `want` once that is loaded.
+fn check(kinds: &[Kind], want: i64, look_up: impl Fn(&Log) -> Result<i64, ReadError>) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for i in 0..1000 {
+        log.append_as_leader(&batch(&[&[1; 5000]], NOW.0 + i), epoch(0), NOW).expect("appends");
+    }
+    log.close(NOW).expect("closes");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for kind in kinds {
+        let (mut evicted_count, mut loads_count) = (0, 0);
+        // A disk may be so quick that a read which does not wait for it gets its bytes all the same.
+        while loads_count == 0 && evicted_count < 100 {
+            log.active_mut().cool();
+            if !evict(&kind.path(&log.folder, Offset::ZERO)) {
+                return println!("left out: this file system has everything at hand");
+            }
+            evicted_count += 1;
+            let found = loop {
+                match look_up(&log) {
+                    Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
+                    found => break found.expect("reads"),
+                }
+                loads_count += 1;
+                assert_eq!(ReadFrom::after_loads(loads_count), ReadFrom::Memory);
+            };
+            assert_eq!(found, want);
+        }
+        assert!(0 < loads_count, "it waited for the {kind:?}");
+    }
+}
+
+#[test]
+fn a_look_up_by_offset_does_not_wait_for_the_disk() {
+    check(&[Kind::Index, Kind::Log], 300, |log| {
+        let (slice, _) = log.read_and_see(offset(300), 1 << 20, log.end(), true, ReadFrom::Memory)?;
+        Ok(BatchView::first(&slice.expect("is there").to_vec()?).expect("a batch").header().base_offset)
+    });
+}
+
+#[test]
+fn a_look_up_by_time_does_not_wait_for_the_disk() {
+    check(&[Kind::TimeIndex, Kind::Index, Kind::Log], 300, |log| {
+        Ok(log.offset_for_time(WallMs(NOW.0 + 300), log.end(), ReadFrom::Memory)?.expect("is there").offset.get())
+    });
+}
