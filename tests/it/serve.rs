@@ -218,3 +218,24 @@ fn an_unknown_key_is_named() {
     assert!(text.contains("num.partitons"), "{text}");
     assert!(!data.exists() || fs::read_dir(&data).unwrap().next().is_none(), "nothing was made");
 }
+
+#[test]
+fn a_compaction_that_keeps_failing_is_told() {
+    let settings = ["log.cleaner.backoff.ms=20", "log.cleanup.policy=compact", "log.segment.bytes=1048576"];
+    let node = Node::start_with(settings.map(|setting| ["--set", setting]).as_flattened());
+    let producer: BaseProducer = config(&node).create().unwrap();
+    let send = || {
+        producer.send(BaseRecord::to("t").partition(0).key("k").payload(&vec![7u8; 600_000])).map_err(|(error, _)| error).unwrap();
+        producer.flush(LONG).unwrap();
+    };
+    send();
+    // A file, where compaction makes a folder.
+    let in_the_way = node.data().join("t-0/compacting");
+    fs::write(&in_the_way, "").unwrap();
+    send();
+    let says = |words: &str| until(words, LONG, || node.stderr().contains(words).then_some(()));
+    says(&format!("compaction fails and is tried again: {}", in_the_way.display()));
+    fs::remove_file(&in_the_way).unwrap();
+    says("compaction works again");
+    assert_eq!(node.stderr().matches("compaction fails").count(), 1);
+}

@@ -46,11 +46,15 @@ pub async fn flush_closed(node: Arc<Node>) {
 
 /// Compacts what is kept by key. A task of its own, for one run may take long.
 pub async fn compaction(node: Arc<Node>) {
+    let mut has_failed = false;
     while node.settings().cleaner {
         tokio::time::sleep(Duration::from_millis(node.settings().cleaner_rest_ms)).await;
-        let node = node.clone();
-        // What cannot be compacted now is tried again after the next rest.
-        let _ = tokio::task::spawn_blocking(move || node.partitions.compact(&node.clock)).await;
+        let own = node.clone();
+        let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock)).await;
+        let failure = round.ok().and_then(Result::err).map(|error| error.to_string());
+        // Once is no news: a topic may have been deleted meanwhile. It is tried again after the next rest.
+        let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
+        node.disk.note_compaction(failure.filter(|_| had_failed));
     }
 }
 

@@ -22,23 +22,35 @@ pub enum DiskState {
 
 /// The disk's state, as of the last look.
 #[derive(Debug)]
-pub struct Disk(watch::Sender<DiskState>);
+pub struct Disk {
+    state: watch::Sender<DiskState>,
+    compaction: watch::Sender<Option<String>>,
+}
 
 impl Default for Disk {
     fn default() -> Disk {
-        Disk(watch::channel(DiskState::Good).0)
+        Disk { state: watch::Sender::new(DiskState::Good), compaction: watch::Sender::new(None) }
     }
 }
 
 impl Disk {
     /// How it did at the last look.
     pub fn state(&self) -> DiskState {
-        *self.0.borrow()
+        *self.state.borrow()
     }
 
     /// For who wants to hear of changes.
     pub fn watch(&self) -> watch::Receiver<DiskState> {
-        self.0.subscribe()
+        self.state.subscribe()
+    }
+
+    /// For who wants to hear when compaction begins to fail, and why, and when it works again (`None`).
+    pub fn watch_compaction(&self) -> watch::Receiver<Option<String>> {
+        self.compaction.subscribe()
+    }
+
+    pub(super) fn note_compaction(&self, failure: Option<String>) {
+        self.compaction.send_if_modified(|known| std::mem::replace(known, failure).is_some() != known.is_some());
     }
 
     /// Looks at it anew.
@@ -50,7 +62,7 @@ impl Disk {
         } else {
             DiskState::Full
         };
-        self.0.send_if_modified(|known| std::mem::replace(known, state) != state);
+        self.state.send_if_modified(|known| std::mem::replace(known, state) != state);
         state
     }
 }

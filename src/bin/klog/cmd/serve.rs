@@ -66,10 +66,12 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
         talk.warn(format!("{error}; node {id} is ready on {}", server.address()));
     }
     let disk = tell_disk(server.node().disk.watch(), data, talk);
+    let compaction = tell_compaction(server.node().disk.watch_compaction(), talk);
     let failed = tokio::select! {
         _ = ends.next() => None,
         why = server.failed() => Some(why),
         never = disk => match never {},
+        never = compaction => match never {},
     };
     let stopped = server.stop().await;
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node cannot go on: {why}")))?;
@@ -85,6 +87,18 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
             DiskState::Full => format!("the disk of {data} is full: records are refused, or left to other nodes, until there is room"),
             DiskState::Failing => format!("the disk of {data} failed: start the node again once it is well"),
             DiskState::Good => format!("the disk of {data} has room again"),
+        });
+    }
+    std::future::pending().await
+}
+
+/// Says on stderr when compaction fails again and again: no client learns of that, and the logs only grow.
+async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Talk) -> Infallible {
+    while failure.changed().await.is_ok() {
+        let why = failure.borrow_and_update().clone();
+        talk.warn(match why {
+            Some(why) => format!("compaction fails and is tried again: {why}; it has to write one more segment there (segment.bytes)"),
+            None => "compaction works again".to_owned(),
         });
     }
     std::future::pending().await
