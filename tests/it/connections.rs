@@ -90,6 +90,17 @@ fn a_small_request_cannot_have_much_held_for_it() {
 }
 
 #[test]
+fn settings_are_not_told_of_any_number_of_made_up_groups() {
+    let node = Node::start();
+    make_quiet_topic(&node);
+    let resource = |resource_type, resource_name| RequestResource { resource_type, resource_name, configuration_keys: None };
+    let resources = (0..10_001).map(|n| resource(32, format!("group-{n}"))).chain([resource(2, "quiet".to_owned())]).collect();
+    let answer = Raw::connect(node.address()).unwrap().call(3, &DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() });
+    let last: Vec<_> = answer.results[9_999..].iter().map(|result| (result.error_code, result.configs.is_empty())).collect();
+    assert_eq!(last, [(0, false), (42, true), (0, false)]);
+}
+
+#[test]
 fn a_connection_on_which_nothing_happens_is_closed_though_a_request_waits() {
     let node = Node::start_with(&["--set", "connections.max.idle.ms=300"]);
     make_quiet_topic(&node);

@@ -6,6 +6,7 @@ use crate::access::AclOperation;
 use crate::config::{Entry, Key, Scope, keys};
 use crate::controller::{ClusterImage, Resource};
 use crate::types::TopicName;
+use crate::types::limits::DESCRIBED_RESOURCES_MAX;
 use crate::wire::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig, ResponseResult, ResponseSynonym,
 };
@@ -27,9 +28,16 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeConfigsRequest
     let image = cx.node.image();
     let wanted = Wanted { synonyms: request.include_synonyms, documentation: request.include_documentation };
     let asked = once(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()));
+    // Topics have to exist, which is limit enough.
+    let mut others_count = 0;
     let results = asked.map(|resource| {
         let RequestResource { resource_type, resource_name, configuration_keys } = resource;
-        let allowed = may(cx, AclOperation::DescribeConfigs, resource_type, &resource_name);
+        others_count += usize::from(resource_type != kind::TOPIC);
+        let allowed = if resource_type == kind::TOPIC || others_count <= DESCRIBED_RESOURCES_MAX {
+            may(cx, AclOperation::DescribeConfigs, resource_type, &resource_name)
+        } else {
+            Err((ErrorCode::InvalidRequest, format!("Ask for at most {DESCRIBED_RESOURCES_MAX} groups and brokers at a time.")))
+        };
         let described = allowed.and_then(|()| describe(cx, &image, resource_type, &resource_name, wanted));
         let (error_code, error_message, configs) = match described {
             Ok(configs) => (0, None, only(configs, configuration_keys)),
