@@ -7,7 +7,8 @@ use std::io::{self, IoSliceMut};
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
 use nix::sys::sendfile::sendfile64;
@@ -21,13 +22,15 @@ const COPIES_ON_WRITE: [FsType; 3] = [BTRFS_SUPER_MAGIC, FsType(0xca45_1a4e), Fs
 #[derive(Debug)]
 pub struct LogFile {
     pub(super) file: File,
+    /// Whether a sync has failed. Each sync shares the lock until it has noted that.
+    sync_failed: RwLock<AtomicBool>,
 }
 
 impl LogFile {
     /// Opens the file at `path`, for reading and writing, and makes it where it is missing.
     pub fn open(path: &Path) -> io::Result<LogFile> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(LogFile { file })
+        Ok(LogFile { file, sync_failed: RwLock::default() })
     }
 
     /// Its length on disk, in bytes, preallocated ones included.
@@ -89,9 +92,14 @@ impl LogFile {
         self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
-    /// Brings the bytes and the length to the disk.
+    /// Brings the bytes and the length to the disk. After one failure it always fails: the kernel may have dropped the pages.
     pub fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        let failed = self.sync_failed.read().unwrap_or_else(PoisonError::into_inner);
+        self.file.sync_data().inspect_err(|_| failed.store(true, Ordering::Relaxed))?;
+        drop(failed);
+        // Two threads sync, the disk fails, and the kernel tells only one of them: the other waits here until that one has noted it.
+        let has_failed = *self.sync_failed.write().unwrap_or_else(PoisonError::into_inner).get_mut();
+        if has_failed { Err(Errno::IO.into()) } else { Ok(()) }
     }
 }
 
@@ -104,7 +112,7 @@ const GENTLE_BYTES: u64 = 8 << 20;
 /// Proves nothing. The kernel tells a failure once to each who has the file open, so it is opened anew here: a [`LogFile`] that was open before
 /// still hears of it in its next sync.
 pub fn write_back_gently(path: &Path) -> io::Result<()> {
-    let own = LogFile { file: File::open(path)? };
+    let own = LogFile { file: File::open(path)?, sync_failed: RwLock::default() };
     for part in (0..own.bytes_len()?.div_ceil(GENTLE_BYTES)).take_while(|_| !own.is_deleted()) {
         own.start_write_back(part * GENTLE_BYTES, GENTLE_BYTES)?;
         if let Some(before) = part.checked_sub(1) {
@@ -284,6 +292,15 @@ mod tests {
         for (kind, inodes_max, want) in table {
             assert_eq!(copies_on_write(kind, inodes_max), want, "{kind:?} {inodes_max}");
         }
+    }
+
+    #[test]
+    fn a_sync_that_failed_fails_for_everybody() {
+        let mut file = LogFile::open(Path::new("/dev/null")).expect("opens");
+        file.sync().expect_err("it has no disk");
+        // From here on the kernel says that all is well.
+        file.file = tempfile::tempfile().expect("a file");
+        file.sync().expect_err("nothing is known of what was written before");
     }
 
     #[test]
