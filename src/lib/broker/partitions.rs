@@ -711,6 +711,23 @@ mod tests {
         assert_eq!(looks(), (false, false));
     }
 
+    #[test]
+    fn only_what_is_on_the_disk_is_compacted() {
+        let (_folder, _image, partitions) = filled();
+        let (partition, clock) = (partition(&partitions), SystemClock::default());
+        let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+        (config.topic.compact, config.topic.segment_bytes) = (true, 100);
+        partition.configure(clock.tick(), &Arc::new(config));
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("room");
+        let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+        let offsets = [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first);
+        let compacted_to = || partitions.compact(&clock).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+        assert!(compacted_to() <= offsets[0]);
+        partitions.flush_closed(&clock).expect("syncs");
+        assert_eq!(compacted_to(), offsets[2]);
+    }
+
     /// After a sync that failed the kernel may have dropped what it could not write, and say that all is well when it is asked again.
     #[test]
     fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {
