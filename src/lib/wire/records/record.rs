@@ -94,6 +94,7 @@ impl<'a> RecordIter<'a> {
 impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<Record<'a>, RecordError>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.ended {
             return None;
@@ -112,13 +113,15 @@ impl<'a> Iterator for RecordIter<'a> {
 }
 
 /// What is left of some bytes. `None` from any of its readers: they are not what they should be.
+///
+/// All of them are inlined by force: one that is called has the cursor live in memory, and every field waits for the store of the one before.
 #[derive(Clone, Debug)]
 struct Cursor<'a> {
     bytes: &'a [u8],
 }
 
 impl<'a> Cursor<'a> {
-    #[inline]
+    #[inline(always)]
     fn record(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(self.varint()?).ok()?;
         let mut body = Cursor { bytes: self.take(length)? };
@@ -139,12 +142,13 @@ impl<'a> Cursor<'a> {
         body.bytes.is_empty().then_some(Record { timestamp_delta, offset_delta, key, value, headers })
     }
 
+    #[inline(always)]
     fn header(&mut self) -> Option<Header<'a>> {
         let key_len = usize::try_from(self.varint()?).ok()?;
         Some(Header { key: self.take(key_len)?, value: self.nullable()? })
     }
 
-    #[inline]
+    #[inline(always)]
     fn take(&mut self, n: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.bytes.split_at_checked(n)?;
         self.bytes = rest;
@@ -152,7 +156,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Bytes behind their length. Any length below zero is null, as Kafka reads it.
-    #[inline]
+    #[inline(always)]
     fn nullable(&mut self) -> Option<Option<&'a [u8]>> {
         match usize::try_from(self.varint()?) {
             Ok(n) => self.take(n).map(Some),
@@ -160,42 +164,48 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Option<i32> {
-        let (&first, rest) = self.bytes.split_first()?;
-        if first < 0x80 {
-            self.bytes = rest;
-            return Some(i32::from(first >> 1) ^ -i32::from(first & 1));
-        }
         let raw = u32::try_from(self.raw(5)?).ok()?;
         Some((raw >> 1) as i32 ^ -((raw & 1) as i32))
     }
 
-    #[inline]
+    #[inline(always)]
     fn varlong(&mut self) -> Option<i64> {
         let raw = self.raw(10)?;
         Some((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
 
     /// An unsigned varint of at most `len_max` bytes that fits 64 bits.
-    #[inline]
+    #[inline(always)]
     fn raw(&mut self, len_max: u32) -> Option<u64> {
-        let mut value = 0u64;
-        for place in 0..len_max {
-            let (&byte, rest) = self.bytes.split_first()?;
-            self.bytes = rest;
-            let bits = u64::from(byte & 0x7f);
-            // The tenth byte has room for one bit only.
-            if place == 9 && 1 < bits {
-                return None;
-            }
-            value |= bits << (7 * place);
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        let (value, rest) = match self.bytes {
+            [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+            [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+            bytes => raw_long(bytes, len_max)?,
+        };
+        self.bytes = rest;
+        Some(value)
     }
+}
+
+/// [`Cursor::raw`] for any length: the value, and what follows it.
+#[inline(never)]
+fn raw_long(mut bytes: &[u8], len_max: u32) -> Option<(u64, &[u8])> {
+    let mut value = 0u64;
+    for place in 0..len_max {
+        let byte = *bytes.split_off_first()?;
+        let bits = u64::from(byte & 0x7f);
+        // The tenth byte has room for one bit only.
+        if place == 9 && 1 < bits {
+            return None;
+        }
+        value |= bits << (7 * place);
+        if byte < 0x80 {
+            return Some((value, bytes));
+        }
+    }
+    None
 }
 
 /// Bytes of the zig-zag varint of `n`.
