@@ -240,7 +240,7 @@ impl FileSlice {
 pub enum Uncached {
     /// These bytes.
     Slice(FileSlice),
-    /// All of a file. It takes no descriptor until it is loaded: there may be thousands.
+    /// All of a file that is mapped. It takes no descriptor until it is loaded: there may be thousands.
     File(PathBuf),
 }
 
@@ -249,7 +249,7 @@ impl Uncached {
     pub fn load(&self) -> io::Result<()> {
         match self {
             Uncached::Slice(slice) => slice.load(),
-            Uncached::File(path) => io::copy(&mut File::open(path)?, &mut io::sink()).map(drop),
+            Uncached::File(path) => super::ReadMap::load(path),
         }
     }
 }

@@ -27,6 +27,14 @@ impl ReadMap {
         Ok(ReadMap { map })
     }
 
+    /// Brings the file at `path` to where maps of it find it, and blocks while the disk reads. To read it would not do: ZFS has another cache
+    /// for that.
+    pub(super) fn load(path: &Path) -> io::Result<()> {
+        let file = File::open(path)?;
+        // SAFETY: no byte of this map is looked at, so it does not matter who changes or shortens the file meanwhile.
+        unsafe { MmapOptions::new().populate().map(&file) }.map(drop)
+    }
+
     /// How many bytes it can ever show.
     pub fn capacity(&self) -> usize {
         self.map.len()
