@@ -1,6 +1,7 @@
 //! Ports, taken by binding them and never by probing: whoever holds the socket has the port. Owns which ports are free to choose from,
 //! and who has one that is taken; must never know what listens there.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
@@ -17,8 +18,10 @@ pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const FREE_FROM: u16 = 20_000;
 /// How often another number is tried.
 const TRIES_MAX: u16 = 1_000;
-/// After so many milliseconds the search for a free port begins one number further.
-const NUMBER_MS: u128 = 10;
+/// After so long the search for a free port begins one number further.
+const NUMBER_EVERY: Duration = Duration::from_millis(10);
+/// For so many of these steps a start waits at most.
+const AHEAD_MAX: u32 = 100;
 /// Descriptors below are for the node's own numbering: see [`Bound::fd`].
 const DESCRIPTORS_FROM: i32 = 10;
 
@@ -55,13 +58,10 @@ pub fn take(port: u16) -> Result<Bound, PortError> {
 /// Takes a free port. It lies outside the range that the system gives to connections that leave: a dead node's port could otherwise be lent
 /// to a client, which would keep the node from coming back, or even connect to itself and take the dead node for living. Numbers are gone through
 /// in the course of time, two minutes for all of them, so a port of another cluster whose node is down for a moment is the last to be taken.
-pub fn take_free() -> Result<Bound, PortError> {
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let lent_from = range.split_whitespace().next().and_then(|first| first.parse::<u16>().ok()).unwrap_or(FREE_FROM);
-    let width = lent_from.saturating_sub(FREE_FROM);
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    for number in numbers(since, width) {
-        match bind(FREE_FROM + number) {
+/// It is none of `kept`, which nodes that are down will come back to.
+pub fn take_free(kept: &BTreeSet<u16>) -> Result<Bound, PortError> {
+    for port in candidates().filter(|port| !kept.contains(port)) {
+        match bind(port) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => (),
             bound => return bound.map_err(PortError::Io),
         }
@@ -70,9 +70,25 @@ pub fn take_free() -> Result<Bound, PortError> {
     bind(0).map_err(PortError::Io)
 }
 
+/// Lets go of a port that is kept for a later start, once the search for free ones has gone past it: before that it would be the very next
+/// that another cluster takes.
+pub async fn leave_for_later(bound: Bound) {
+    if let Some((steps, _)) = (1..=AHEAD_MAX).zip(candidates()).find(|(_, port)| *port == bound.port) {
+        tokio::time::sleep(NUMBER_EVERY * steps).await;
+    }
+}
+
+/// The ports to try now, in this order.
+fn candidates() -> impl Iterator<Item = u16> {
+    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
+    let lent_from = range.split_whitespace().next().and_then(|first| first.parse::<u16>().ok()).unwrap_or(FREE_FROM);
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    numbers(since, lent_from.saturating_sub(FREE_FROM)).map(|number| FREE_FROM + number)
+}
+
 /// The numbers below `width` to try now, in this order.
 fn numbers(since: Duration, width: u16) -> impl Iterator<Item = u16> {
-    let from = since.as_millis() / NUMBER_MS;
+    let from = since.as_millis() / NUMBER_EVERY.as_millis();
     (0..TRIES_MAX.min(width)).filter_map(move |next| u16::try_from((from + u128::from(next)) % u128::from(width)).ok())
 }
 
@@ -130,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_taken_port_names_its_holder() {
-        let bound = take_free().unwrap();
+        let bound = take_free(&BTreeSet::new()).unwrap();
         let me = std::process::id().cast_signed();
         assert!(DESCRIPTORS_FROM <= bound.fd.as_raw_fd());
         assert_eq!(holder(bound.port), Some(me));
@@ -143,9 +159,23 @@ mod tests {
     }
 
     #[test]
+    fn a_port_that_is_kept_for_a_node_is_not_free() {
+        let kept: BTreeSet<u16> = candidates().take(500).collect();
+        assert!(!kept.contains(&take_free(&kept).unwrap().port));
+    }
+
+    #[tokio::test]
+    async fn a_port_that_was_left_for_later_is_not_the_next_to_be_taken() {
+        let bound = take_free(&candidates().take(5).collect()).unwrap();
+        let port = bound.port;
+        leave_for_later(bound).await;
+        assert!(candidates().take(20).all(|next| next != port));
+    }
+
+    #[test]
     fn a_number_comes_again_when_all_others_have_come() {
         let first = |ms| numbers(Duration::from_millis(ms), 100).next().unwrap();
-        let firsts: std::collections::BTreeSet<u16> = (0..100).map(|step| first(7 + 10 * step)).collect();
+        let firsts: BTreeSet<u16> = (0..100).map(|step| first(7 + 10 * step)).collect();
         assert_eq!(firsts.len(), 100);
         assert_eq!(first(7), first(1007));
         assert_eq!(numbers(Duration::from_millis(990), 100).take(3).collect::<Vec<_>>(), [99, 0, 1]);

@@ -1,6 +1,7 @@
 //! Starting nodes: all ports are taken, then all processes started, then waited for until they take records; whatever goes wrong, all of it
 //! is undone. Owns the order of these; must never know why somebody wants the nodes.
 
+use std::collections::BTreeSet;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -108,7 +109,7 @@ pub async fn start(
     undo: &mut Undo,
 ) -> Result<Vec<Started>, ClusterError> {
     let secret = home.secret()?;
-    let bound = take_ports(state, ids)?;
+    let bound = take_ports(state, ids).await?;
     home.write(state)?;
     let how = Start { program, home: home.folder(), secret: &secret };
     let mut started = Vec::new();
@@ -208,8 +209,9 @@ pub async fn make_topics(state: &ClusterState, topics: &[Topic]) -> Result<(), C
 type Sockets = (BrokerId, Bound, Bound);
 
 /// Takes the ports of all these nodes. A port that nobody asked for is found anew where all nodes are down, for then nobody knows it.
-fn take_ports(state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
+async fn take_ports(state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
+    let kept = state.nodes.iter().flat_map(|node| [node.port, node.internal_port]).collect();
     let mut bound = Vec::new();
     for id in ids {
         let node = state.node_mut(*id)?;
@@ -217,8 +219,8 @@ fn take_ports(state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>
         if is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = take(node.port, all_down && !node.port_fixed, &format!("for clients of node {id}"))?;
-        let nodes = take(node.internal_port, all_down, &format!("for what other nodes say to node {id}"))?;
+        let clients = take(node.port, all_down && !node.port_fixed, &kept, &format!("for clients of node {id}"))?;
+        let nodes = take(node.internal_port, all_down, &kept, &format!("for what other nodes say to node {id}"))?;
         (node.port, node.internal_port) = (clients.port, nodes.port);
         bound.push((*id, clients, nodes));
     }
@@ -226,18 +228,21 @@ fn take_ports(state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>
     // chosen, no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = take(0, false, &format!("for what other nodes say to node {}", node.id()))?;
+        let later = take(0, false, &kept, &format!("for what other nodes say to node {}", node.id()))?;
         node.internal_port = later.port;
         held.push(later);
+    }
+    for later in held {
+        ports::leave_for_later(later).await;
     }
     Ok(bound)
 }
 
-fn take(port: u16, or_another: bool, what: &str) -> Result<Bound, ClusterError> {
+fn take(port: u16, or_another: bool, kept: &BTreeSet<u16>, what: &str) -> Result<Bound, ClusterError> {
     let taken = match port {
-        0 => ports::take_free(),
+        0 => ports::take_free(kept),
         port => match ports::take(port) {
-            Err(PortError::Taken { .. }) if or_another => ports::take_free(),
+            Err(PortError::Taken { .. }) if or_another => ports::take_free(kept),
             taken => taken,
         },
     };
@@ -279,7 +284,7 @@ mod tests {
         let process = Process::of(child.id().cast_signed()).unwrap();
         let mut node = NodeState::new(BrokerId::new(1).unwrap(), folder.path().to_owned(), folder.path().join("log"));
         // Nobody else gets the port, and nobody answers there.
-        let port = ports::take_free().unwrap();
+        let port = ports::take_free(&BTreeSet::new()).unwrap();
         node.port = port.port;
         let note = folder.path().join("klog-opening");
         std::fs::write(&note, process.pid.to_string()).unwrap();
