@@ -7,6 +7,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
+use nix::sys::statvfs::{Statvfs, statvfs};
 
 /// Replaces the file at `path` by `content`: after a crash it holds the old text or the new one, and after this call the new one.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
@@ -98,9 +99,14 @@ pub struct DiskSpace {
 
 /// The space of the file system that `path` is on.
 pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
-    let stat = nix::sys::statvfs::statvfs(path)?;
-    let unit = stat.fragment_size();
-    Ok(DiskSpace { bytes_total: stat.blocks().saturating_mul(unit), bytes_usable: stat.blocks_available().saturating_mul(unit) })
+    Ok(DiskSpace::of(&statvfs(path)?))
+}
+
+impl DiskSpace {
+    pub(super) fn of(stat: &Statvfs) -> DiskSpace {
+        let unit = stat.fragment_size();
+        DiskSpace { bytes_total: stat.blocks().saturating_mul(unit), bytes_usable: stat.blocks_available().saturating_mul(unit) }
+    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::os::fd::AsFd as _;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::statvfs::fstatvfs;
 
-use super::LogFile;
+use super::{DiskSpace, LogFile};
 
 /// The part of the free disk space that one file may have beforehand: others write there too.
 const SPARED_PARTS: u64 = 8;
@@ -28,7 +28,7 @@ impl LogFile {
     /// its space lies behind its end: so there is neither a tail to cut nor a block to find when it is full. Does nothing where that is much of
     /// what the disk has left, or where the file system copies on write.
     pub fn allocate_whole(&self, from: u64, full: FullLen) -> bool {
-        let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| stat.blocks_available().saturating_mul(stat.fragment_size()));
+        let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| DiskSpace::of(&stat).bytes_usable);
         let end = full.bytes_min.max(from);
         full.bytes_max.saturating_sub(from) <= bytes_usable / SPARED_PARTS
             && !self.is_copied_on_write()
