@@ -255,9 +255,16 @@ impl Log {
         self.cleaned_to = to.min(self.end).max(self.start);
     }
 
+    /// How far compaction may go: over what is committed, in no open transaction, and on the disk. An old value goes for good, so the one that
+    /// replaces it has to outlive a power cut.
+    pub fn cleanable_end(&self, high_watermark: Offset) -> Offset {
+        let safe = high_watermark.min(self.recovery_point);
+        self.first_unstable(high_watermark).map_or(safe, |first| first.min(safe))
+    }
+
     /// The next compaction, where the log is kept by `compact` and enough of it is dirty (Kafka's `LogCleanerManager.cleanableOffsets`): never the
-    /// active segment, nothing at or above `last_stable`, nothing younger than `min.compaction.lag.ms`. One job at a time.
-    pub fn compact_job(&self, now: WallMs, last_stable: Offset) -> Result<Option<CompactJob>, LogError> {
+    /// active segment, nothing at or above `cleanable_end`, nothing younger than `min.compaction.lag.ms`. One job at a time.
+    pub fn compact_job(&self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
         if !topic.compact || self.poisoned {
             return Ok(None);
@@ -270,7 +277,7 @@ impl Log {
             let age = now.0.saturating_sub(segment.newest_time(&self.folder).map_err(failed)?);
             // The clock of a producer may be ahead of ours.
             let is_young = age.max(0) < topic.min_compaction_lag_ms;
-            if last_stable < next.base || (clean_to < next.base && is_young) {
+            if cleanable_end < next.base || (clean_to < next.base && is_young) {
                 break;
             }
             if clean_to < next.base {

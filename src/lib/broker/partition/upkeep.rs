@@ -69,9 +69,7 @@ impl Partition {
             let state = self.lock();
             let high_watermark = state.replica.high_watermark();
             let Some(log) = &state.log else { return Ok(()) };
-            let last_stable = log.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark));
-            // An old value goes for good, so the one that replaces it has to outlive a power cut.
-            log.compact_job(now, last_stable.min(log.recovery_point()))?
+            log.compact_job(now, log.cleanable_end(high_watermark))?
         };
         let Some(job) = job else { return Ok(()) };
         job.run(|made| match &mut self.lock().log {
