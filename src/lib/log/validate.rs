@@ -146,7 +146,7 @@ pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<V
     check_header(&header)?;
     let source = source_codec(&header, rules)?;
     let unpacked = batch.unpack(limits::FRAME_BYTES_MAX).map_err(InvalidBatch::Malformed)?;
-    let found = check_records(&unpacked, rules, now)?;
+    let found = skim_records(&unpacked, rules, now).map_or_else(|| check_records(&unpacked, rules, now), Ok)?;
 
     let target = rules.compression.filter(|(codec, _)| *codec != source);
     let append_time = (rules.timestamp_type == TimestampType::LogAppendTime).then_some(now);
@@ -251,6 +251,19 @@ struct Found {
     max_timestamp: i64,
     /// Offset deltas run 0, 1, 2, …
     dense: bool,
+}
+
+/// What [`check_records`] would find, where a quick pass shows that it would blame no record.
+fn skim_records(unpacked: &Unpacked<'_>, rules: &ValidateRules, now: WallMs) -> Option<Found> {
+    let (header, skimmed) = (unpacked.header(), unpacked.skim()?);
+    if header.attributes.timestamp_type() == TimestampType::LogAppendTime || (rules.keys_required && skimmed.has_null_key) {
+        return None;
+    }
+    // "No time" is allowed whatever the bounds are, so it says nothing of the times beside it.
+    let oldest = header.base_timestamp.checked_add(skimmed.timestamp_delta_min).filter(|oldest| 0 <= *oldest)?;
+    let youngest = header.base_timestamp.checked_add(skimmed.timestamp_delta_max)?;
+    let in_bounds = timestamp_allowed(oldest, rules, now) && timestamp_allowed(youngest, rules, now);
+    (in_bounds || rules.timestamp_type == TimestampType::LogAppendTime).then_some(Found { max_timestamp: youngest, dense: true })
 }
 
 fn check_records(unpacked: &Unpacked<'_>, rules: &ValidateRules, now: WallMs) -> Result<Found, InvalidBatch> {
@@ -437,6 +450,19 @@ mod tests {
         assert!(!timestamp_allowed(NOW.0 - 11, &narrow, NOW));
         assert!(timestamp_allowed(-2, &rules(), NOW), "no bound backwards by default");
         assert!(timestamp_allowed(i64::MIN, &rules(), NOW));
+    }
+
+    #[test]
+    fn a_time_out_of_bounds_is_found_wherever_it_stands() {
+        let (narrow, now) = (ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() }, WallMs(100));
+        for (times, is_good) in [([100, 110, 90], true), ([100, 89, 100], false), ([100, 111, 100], false), ([100, 5, -1], false)] {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            for time in times {
+                builder.append(time, None, None, &[]).expect("room");
+            }
+            let said = validate(&builder.finish().into(), &narrow, now).map(|valid| valid.header.max_timestamp);
+            assert_eq!(said, if is_good { Ok(110) } else { Err(InvalidBatch::Timestamps { indexes: vec![1] }) }, "{times:?}");
+        }
     }
 
     #[test]

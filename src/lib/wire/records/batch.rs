@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::header::crc_of;
+use super::skim::{Skimmed, skim};
 use super::{BatchHeader, Compression, HEADER_LEN, Record, RecordError, RecordIter, TimestampType, decompress};
 
 /// One whole batch in somebody else's bytes.
@@ -75,6 +76,12 @@ impl Unpacked<'_> {
     /// The records in order. An error ends them, and so do bytes after the last one.
     pub fn records(&self) -> RecordIter<'_> {
         RecordIter::new(&self.bytes, self.header.records_count)
+    }
+
+    /// What all records come to, in a third of the time that reading them takes. `None` says nothing: they are unsound, their offset deltas
+    /// do not run from 0, or a length or delta lies beyond ±2²⁰.
+    pub fn skim(&self) -> Option<Skimmed> {
+        skim(&self.bytes, self.header.records_count)
     }
 
     /// The offset of one of them.

@@ -26,6 +26,7 @@ mod compression;
 mod control;
 mod header;
 mod record;
+mod skim;
 #[cfg(test)]
 mod tests;
 
@@ -35,6 +36,7 @@ pub use compression::{Compression, compress, decompress};
 pub use control::{ControlType, control_batch};
 pub use header::{Attributes, BatchHeader, BatchMut, HEADER_LEN, PREFIX_LEN, TimestampType};
 pub use record::{Header, Headers, Record, RecordIter};
+pub use skim::Skimmed;
 
 /// Why bytes are not the batch, or the record, that they should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

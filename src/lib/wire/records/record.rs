@@ -172,8 +172,7 @@ impl<'a> Cursor<'a> {
 
     #[inline(always)]
     fn varlong(&mut self) -> Option<i64> {
-        let raw = self.raw(10)?;
-        Some((raw >> 1) as i64 ^ -((raw & 1) as i64))
+        Some(unzigzag(self.raw(10)?))
     }
 
     /// An unsigned varint of at most `len_max` bytes that fits 64 bits.
@@ -236,4 +235,9 @@ pub(super) fn write_varint(n: i64, into: &mut [u8]) -> usize {
 #[inline]
 fn zigzag(n: i64) -> u64 {
     ((n << 1) ^ (n >> 63)) as u64
+}
+
+#[inline(always)]
+pub(super) fn unzigzag(raw: u64) -> i64 {
+    (raw >> 1) as i64 ^ -((raw & 1) as i64)
 }

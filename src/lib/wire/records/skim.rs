@@ -1,0 +1,150 @@
+//! A quick pass over records as producers write them. It only ever vouches: of anything unusual, sound or not, it says nothing, and
+//! [`RecordIter`](super::RecordIter) decides. Must never know what a broker refuses.
+//!
+//! A leader looks at every record, and with small ones that costs more than copying them. So no slice is made here, and a record's fields
+//! are not held within its length one by one: the last one has to end where the record does.
+
+/// What holds for records that are all sound, and whose offset deltas run 0, 1, 2, …
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Skimmed {
+    /// The least timestamp delta, in milliseconds.
+    pub timestamp_delta_min: i64,
+    /// The largest one.
+    pub timestamp_delta_max: i64,
+    /// Whether any key is null.
+    pub has_null_key: bool,
+}
+
+/// The bit of a zig-zag varint that is set below zero.
+const NEGATIVE: usize = 1;
+
+/// See [`Unpacked::skim`](super::Unpacked::skim).
+pub(super) fn skim(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
+    let records_count = usize::try_from(records_count).ok().filter(|count| 0 < *count)?;
+    let (mut timestamp_delta_min, mut timestamp_delta_max) = (i64::MAX, i64::MIN);
+    // The bits of all numbers that must not be negative, and those of all lengths of keys.
+    let (mut counts, mut keys) = (0, 0);
+    let mut end = 0;
+    for index in 0..records_count {
+        let mut fields = Fields { bytes, at: end };
+        let length = fields.zigzag()?;
+        end = fields.at + length / 2;
+        // The attributes.
+        fields.at += 1;
+        let delta = super::record::unzigzag(fields.zigzag()? as u64);
+        timestamp_delta_min = timestamp_delta_min.min(delta);
+        timestamp_delta_max = timestamp_delta_max.max(delta);
+        if fields.zigzag()? != 2 * index {
+            return None;
+        }
+        keys |= fields.pass_bytes()?;
+        fields.pass_bytes()?;
+        let headers = fields.zigzag()?;
+        counts |= length | headers;
+        for _ in 0..headers / 2 {
+            counts |= fields.pass_bytes()?;
+            fields.pass_bytes()?;
+        }
+        if fields.at != end {
+            return None;
+        }
+    }
+    let is_sound = counts & NEGATIVE == 0 && end == bytes.len();
+    is_sound.then_some(Skimmed { timestamp_delta_min, timestamp_delta_max, has_null_key: keys & NEGATIVE != 0 })
+}
+
+/// A place in the bytes. It may lie behind their end, where nothing can be read.
+struct Fields<'a> {
+    bytes: &'a [u8],
+    at: usize,
+}
+
+impl Fields<'_> {
+    /// A varint of three bytes at most, left in zig-zag form.
+    #[inline(always)]
+    fn zigzag(&mut self) -> Option<usize> {
+        let low = self.byte()?;
+        if low < 0x80 {
+            return Some(low);
+        }
+        let middle = self.byte()?;
+        let two = low - 0x80 + (middle << 7);
+        if middle < 0x80 {
+            return Some(two);
+        }
+        let high = self.byte()?;
+        (high < 0x80).then_some(two - 0x4000 + (high << 14))
+    }
+
+    /// Goes past a length and its bytes, and gives the length in zig-zag form.
+    #[inline(always)]
+    fn pass_bytes(&mut self) -> Option<usize> {
+        let length = self.zigzag()?;
+        if length & NEGATIVE == 0 {
+            self.at += length / 2;
+        }
+        Some(length)
+    }
+
+    #[inline(always)]
+    fn byte(&mut self) -> Option<usize> {
+        let byte = *self.bytes.get(self.at)?;
+        self.at += 1;
+        Some(byte.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{BatchBuilder, BatchOptions, HEADER_LEN, Header, Record, RecordIter};
+    use super::*;
+
+    /// Records of these times, and of values so long; all but the last have a key, every second one has headers.
+    fn records(made: &[(i64, usize)]) -> Vec<u8> {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        let headers = [Header { key: b"", value: None }, Header { key: b"h", value: Some(b"v") }];
+        for (index, (time, value_len)) in made.iter().enumerate() {
+            let key = (index + 1 < made.len()).then_some(&b"k"[..]);
+            builder.append((1 << 40) + time, key, Some(&vec![0; *value_len]), &headers[..index % 2 * 2]).expect("room");
+        }
+        builder.finish().split_off(HEADER_LEN)
+    }
+
+    fn read(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
+        let records: Vec<Record<'_>> = RecordIter::new(bytes, records_count).collect::<Result<_, _>>().ok()?;
+        let deltas = records.iter().map(|record| record.timestamp_delta);
+        records.iter().map(|record| record.offset_delta).eq(0..records_count).then_some(Skimmed {
+            timestamp_delta_min: deltas.clone().min()?,
+            timestamp_delta_max: deltas.max()?,
+            has_null_key: records.iter().any(|record| record.key.is_none()),
+        })
+    }
+
+    #[test]
+    fn usual_records_are_vouched_for() {
+        let lengths = [(0, 0), (63, 63), (64, 64), (-8192, 8191), (8192, 8192), (-1_000_000, 1_000_000)];
+        for made in [&lengths[..], &vec![(0, 1); 9000]] {
+            let (bytes, count) = (records(made), i32::try_from(made.len()).expect("few"));
+            assert_eq!(skim(&bytes, count), Some(read(&bytes, count).expect("sound")));
+        }
+    }
+
+    #[test]
+    fn it_never_says_other_than_who_reads_them_all() {
+        let check = |bytes: &[u8]| {
+            for count in -1..=5 {
+                assert!(skim(bytes, count).is_none_or(|skimmed| Some(skimmed) == read(bytes, count)), "{count} in {bytes:?}");
+            }
+        };
+        check(&records(&[(0, 1), (1 << 20, 1)]));
+        let good = records(&[(0, 0), (-70, 70), (9000, 1), (3, 2)]);
+        for at in 0..good.len() {
+            let (before, rest) = good.split_at(at);
+            check(before);
+            for byte in 0..=u8::MAX {
+                check(&[before, &[byte], &rest[1..]].concat());
+                check(&[before, &[byte], rest].concat());
+            }
+        }
+    }
+}
