@@ -256,10 +256,11 @@ impl Log {
         let mut found: Vec<AbortedTxn> = Vec::new();
         for segment in &self.segments[self.segment_of(from)..] {
             let entries = segment.aborted.entries(|| Kind::TxnIndex.path(&self.folder, segment.base))?;
-            for aborted in (0..entries.count()).filter_map(|i| entries.get(i)).map(AbortedTxn::from_bytes) {
+            let ended_before = entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
+            for aborted in (ended_before..entries.count()).filter_map(|i| entries.get(i)).map(AbortedTxn::from_bytes) {
                 // A compaction that was interrupted leaves some in two files.
                 let is_new = found.last().is_none_or(|before| before.last < aborted.last);
-                if is_new && from.get() <= aborted.last && aborted.first < to.get() {
+                if is_new && aborted.first < to.get() {
                     found.push(aborted);
                 }
                 if to.get() <= aborted.last_stable {

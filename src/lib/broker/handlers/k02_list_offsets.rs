@@ -119,8 +119,11 @@ async fn answer(partition: Arc<Partition>, asked: &RequestPartition, version: i1
     let index = asked.partition_index;
     let Some(place) = Place::read(asked.timestamp, version) else { return failed(index, ErrorCode::UnsupportedVersion) };
     let known = LeaderEpoch::new(asked.current_leader_epoch);
-    // A time may lie in a part of the log that is not in memory.
-    let found = tokio::task::spawn_blocking(move || find(&partition, place, known, sees)).await;
+    let found = match place {
+        Place::Latest | Place::Earliest | Place::EarliestLocal | Place::Tiered => Ok(find(&partition, place, known, sees)),
+        // A time may lie in a part of the log that is not in memory.
+        Place::MaxTimestamp | Place::Time(_) => tokio::task::spawn_blocking(move || find(&partition, place, known, sees)).await,
+    };
     match found {
         Ok(Ok(found)) => {
             let (timestamp, offset, epoch) =
