@@ -252,6 +252,26 @@ fn the_recovery_point_follows_the_segments_that_are_closed() {
     until("two segments are noted as synced", LONG, || noted().filter(|noted| noted.contains("t 0 2\n")));
 }
 
+/// The segment that is written to will be closed, which changes its files.
+#[test]
+fn synced_records_do_not_vouch_for_their_segment() {
+    let mut node = Node::start_with(&["--set", "log.flush.interval.messages=1", "--set", "log.flush.offset.checkpoint.interval.ms=100"]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    with_topic(&mut raw, "t");
+    let requests: Vec<_> = (0..20).map(|seed| produce("t", 1, batch(seed, 5000))).collect();
+    raw.send_together(7, &requests).unwrap();
+    for offset in 0..20 {
+        let (_, answer) = raw.read::<ProduceRequest>(7).unwrap().unwrap();
+        assert_eq!(answer.responses[0].partition_responses[0].base_offset, offset);
+    }
+    with_topic(&mut raw, "later");
+    let path = node.data().join("recovery-point-offset-checkpoint");
+    let noted = || std::fs::read_to_string(&path).ok().filter(|noted| noted.contains("later"));
+    assert!(until("it is noted anew", LONG, noted).contains("t 0 0\n"));
+    node.stop();
+    assert!(noted().unwrap().contains("t 0 0\n"));
+}
+
 #[test]
 fn old_records_are_found_where_they_lie_on_the_disk_alone() {
     let folder = tempfile::tempdir().unwrap();

@@ -199,8 +199,6 @@ pub struct Marks {
     pub leader_epoch: LeaderEpoch,
     /// The newest epoch that wrote here.
     pub latest_epoch: Option<LeaderEpoch>,
-    /// What is on the disk.
-    pub recovery_point: Offset,
 }
 
 impl Partition {
@@ -749,7 +747,6 @@ impl State {
             log_end: log.end(),
             leader_epoch: self.replica.assignment().leader_epoch,
             latest_epoch: log.latest_epoch(),
-            recovery_point: log.recovery_point(),
         }
     }
 

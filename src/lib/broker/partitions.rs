@@ -487,14 +487,15 @@ impl Partitions {
         for partition in table.partitions() {
             let high_watermark = partition.high_watermark();
             let Some(log) = partition.take_log() else { continue };
-            let (end, start) = (log.end(), log.start());
+            // The active segment is not vouched for: the next run changes its files when it closes it.
+            let (sealed_end, start) = (log.active_base(), log.start());
             if log.is_poisoned() {
                 // It may have failed since the last look.
                 self.folder.distrust();
             }
             // The others are closed all the same: what they have in memory is not lost for this one.
             closed = closed.and(log.close(clock.wall()));
-            recovery.insert(partition.tp().clone(), end);
+            recovery.insert(partition.tp().clone(), sealed_end);
             starts.insert(partition.tp().clone(), start);
             marks.insert(partition.tp().clone(), high_watermark);
         }

@@ -10,7 +10,7 @@ use super::append::EPOCH_FILE;
 use super::segment::Kind;
 use super::{Log, LogError};
 use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
-use crate::types::{Offset, WallMs};
+use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// The files that must reach the disk so that everything below an offset is safe.
 #[derive(Debug)]
@@ -20,7 +20,18 @@ pub struct FlushJob {
     /// By where they begin.
     logs: Vec<(Offset, Arc<LogFile>)>,
     others: Vec<PathBuf>,
+    /// Those in which names may be new.
+    folders: Vec<PathBuf>,
     upto: Offset,
+    shape: Shape,
+}
+
+/// What a start needs of a log besides its records changes only when this does. It makes the active segment's other indexes anew.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Shape {
+    active_base: Offset,
+    epoch: Option<LeaderEpoch>,
+    aborted_count: usize,
     cuts_count: u64,
 }
 
@@ -38,14 +49,14 @@ enum Reach {
 pub struct FlushedTo {
     result: Result<Offset, LogError>,
     reach: Reach,
-    cuts_count: u64,
+    shape: Shape,
 }
 
 impl FlushJob {
     /// Syncs. Takes as long as the disk takes.
     pub fn run(self) -> FlushedTo {
         let result = self.sync().map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source }).map(|()| self.upto);
-        FlushedTo { result, reach: self.reach, cuts_count: self.cuts_count }
+        FlushedTo { result, reach: self.reach, shape: self.shape }
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -60,7 +71,7 @@ impl FlushJob {
             log.sync()?;
         }
         self.others.iter().try_for_each(|path| sync_file(path))?;
-        sync_folder(&self.folder)
+        self.folders.iter().try_for_each(|path| sync_folder(path))
     }
 }
 
@@ -87,7 +98,7 @@ impl Log {
 
     /// Whether [`Log::closed_flush_job`] has something to do.
     pub fn has_closed_unsynced(&self) -> bool {
-        !self.poisoned && self.recovery_point < self.active().base
+        !self.poisoned && self.sealed_end < self.active().base
     }
 
     /// What brings the closed segments to the disk, so that no start has to read them again; `None` where they are there. It leaves the active
@@ -101,14 +112,28 @@ impl Log {
             Reach::All => (self.end, self.segments.len()),
             Reach::Closed => (self.active().base, self.segments.len() - 1),
         };
-        let (folder, others) = (Arc::clone(&self.folder), vec![self.folder.join(EPOCH_FILE)]);
-        let mut job = FlushJob { folder, reach, logs: Vec::new(), others, upto, cuts_count: self.cuts_count };
-        for segment in self.segments.get(self.segment_of(self.recovery_point)..count).unwrap_or(&[]) {
+        let shape = self.shape();
+        let mut job =
+            FlushJob { folder: Arc::clone(&self.folder), reach, logs: Vec::new(), others: Vec::new(), folders: Vec::new(), upto, shape };
+        for segment in self.segments.get(self.segment_of(self.sealed_end)..count).unwrap_or(&[]) {
             let file = segment.file(&self.folder).map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source })?;
             job.logs.push((segment.base, Arc::clone(file)));
-            job.others.extend([Kind::Index, Kind::TimeIndex, Kind::TxnIndex].map(|kind| kind.path(&self.folder, segment.base)));
+        }
+        // Each sync waits for the disk, also that of a file which is as it was.
+        if self.synced_shape != Some(shape) {
+            let indexes = |base| [Kind::Index, Kind::TimeIndex, Kind::TxnIndex].map(|kind| kind.path(&self.folder, base));
+            job.others.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
+            job.others.push(self.folder.join(EPOCH_FILE));
+            job.folders.push(self.folder.to_path_buf());
+            // The log's own folder may be new.
+            job.folders.extend(self.folder.parent().filter(|_| self.synced_shape.is_none()).map(Path::to_path_buf));
         }
         Ok(job)
+    }
+
+    fn shape(&self) -> Shape {
+        let active = self.active();
+        Shape { active_base: active.base, epoch: self.epochs.latest(), aborted_count: active.aborted.count(), cuts_count: self.cuts_count }
     }
 
     /// Takes note of a flush. After a failed one the log refuses appends for good; reads go on. One that could not open all of its files has
@@ -116,11 +141,12 @@ impl Log {
     pub fn flushed(&mut self, to: FlushedTo, now: WallMs) -> Result<(), LogError> {
         match to.result {
             // What was synced was cut since, and what stands in its place was not synced.
-            Ok(_) if to.cuts_count != self.cuts_count => Ok(()),
+            Ok(_) if to.shape.cuts_count != self.cuts_count => Ok(()),
             Ok(upto) => {
                 self.recovery_point = self.recovery_point.max(upto).min(self.end);
+                self.sealed_end = self.sealed_end.max(to.shape.active_base);
                 if to.reach == Reach::All {
-                    self.last_flush = now;
+                    (self.last_flush, self.synced_shape) = (now, Some(to.shape));
                 }
                 Ok(())
             }
@@ -166,8 +192,73 @@ impl Log {
 mod tests {
     use nix::libc;
 
-    use super::super::tests::{CLEAN, NOW, batch, config, epoch, offset, open};
+    use super::super::tests::{CLEAN, DIED, NOW, POWER, batch, config, epoch, offset, open, stamped};
+    use super::super::{EndTxn, OpenAs, ReadFrom, ValidBatch};
     use super::*;
+    use crate::wire::records::{Attributes, ProducerStamp};
+
+    /// Appends and syncs; gives how many segments that took, and what else.
+    fn synced(log: &mut Log, batch: &ValidBatch, leader_epoch: i32) -> (usize, Vec<PathBuf>) {
+        log.append_as_leader(batch, epoch(leader_epoch), NOW).expect("appends");
+        let job = log.flush_job().expect("is fine").expect("there is something");
+        let taken = (job.logs.len(), [&job.others[..], &job.folders].concat());
+        log.flushed(job.run(), NOW).expect("is fine");
+        taken
+    }
+
+    #[test]
+    fn files_beside_the_records_are_synced_when_they_have_changed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        let (plain, own) = (batch(&[b"a"], NOW.0), log.folder.to_path_buf());
+        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.clone(), folder.path().to_owned()]));
+        assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
+        assert!(synced(&mut log, &plain, 1).1.contains(&own.join(EPOCH_FILE)));
+        let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
+        synced(&mut log, &stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 1);
+        let abort = EndTxn { producer_id: 5, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
+        assert!(synced(&mut log, &ValidBatch::marker(&abort, NOW), 1).1.contains(&Kind::TxnIndex.path(&own, offset(0))));
+        // The second time it is a segment that was closed and synced before.
+        for _ in 0..2 {
+            synced(&mut log, &plain, 1);
+            log.roll(NOW).expect("rolls");
+            assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
+            let (segments_count, others) = synced(&mut log, &plain, 1);
+            assert_eq!((segments_count, log.sealed_end()), (2, offset(6)));
+            assert!(others.contains(&Kind::TimeIndex.path(&own, offset(0))));
+            log.truncate_to(offset(5), NOW).expect("cuts");
+        }
+    }
+
+    #[test]
+    fn what_a_stop_has_synced_is_not_synced_again() {
+        let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[("flush.messages", "1")]));
+        let mut log = open(folder.path(), &config, CLEAN);
+        log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+        log.close(NOW).expect("closes");
+        assert_eq!([CLEAN, DIED].map(|opened| open(folder.path(), &config, opened).flush_due(NOW)), [false, true]);
+    }
+
+    /// Without its last entries the time index would hide records from who seeks a time, and have retention take them early.
+    #[test]
+    fn a_power_cut_just_after_a_roll_leaves_a_synced_segment_its_times() {
+        let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[("index.interval.bytes", "0")]));
+        let mut log = open(folder.path(), &config, CLEAN);
+        for i in 0..600 {
+            log.append_as_leader(&batch(&[b"a"], NOW.0 + i), epoch(0), NOW).expect("appends");
+        }
+        synced(&mut log, &batch(&[b"a"], NOW.0 + 600), 0);
+        let times = Kind::TimeIndex.path(&log.folder, offset(0));
+        let on_disk = std::fs::read(&times).expect("has its first entries");
+        log.roll(NOW).expect("rolls");
+        log.append_as_leader(&batch(&[b"a"], NOW.0 + 601), epoch(0), NOW).expect("appends");
+        let opened = OpenAs { recovery_point: log.sealed_end(), ..POWER };
+        drop(log);
+        std::fs::write(&times, on_disk).expect("writes");
+        let log = open(folder.path(), &config, opened);
+        let found = log.offset_for_time(WallMs(NOW.0 + 590), log.end(), ReadFrom::Disk).expect("reads");
+        assert_eq!(found.map(|found| found.offset), Some(offset(590)));
+    }
 
     /// It has many partitions, or clients, and a limit that is low.
     #[test]
@@ -178,7 +269,7 @@ mod tests {
         for errno in [libc::EMFILE, libc::ENFILE] {
             let source = io::Error::from_raw_os_error(errno);
             let result = Err(LogError::Io { path: folder.path().to_owned(), source });
-            assert!(log.flushed(FlushedTo { result, reach: Reach::All, cuts_count: 0 }, NOW).is_err());
+            assert!(log.flushed(FlushedTo { result, reach: Reach::All, shape: log.shape() }, NOW).is_err());
         }
         assert_eq!((log.is_poisoned(), log.recovery_point()), (false, offset(0)));
         let flushed = log.flush_job().expect("is fine").expect("there is something").run();

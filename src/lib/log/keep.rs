@@ -175,6 +175,7 @@ impl Log {
         let start = self.segments.first().map_or(self.end, |first| first.base);
         self.start = self.start.max(start);
         self.recovery_point = self.recovery_point.max(self.start);
+        self.sealed_end = self.sealed_end.max(start);
         self.forget_epochs();
         Ok(Removal { paths })
     }
@@ -251,6 +252,7 @@ impl Log {
         // A batch that began before the start may be what was cut.
         self.start = self.start.min(self.end);
         self.recovery_point = self.recovery_point.min(self.end);
+        self.sealed_end = self.sealed_end.min(self.segments.last().map_or(self.end, |active| active.base));
         self.cleaned_to = self.cleaned_to.min(self.end);
     }
 
@@ -281,7 +283,7 @@ impl Log {
         let folder = Arc::clone(&self.folder);
         self.remove_from(0)?;
         self.segments.push(Segment::empty(to, now));
-        (self.start, self.end, self.recovery_point, self.cleaned_to) = (to, to, to, to);
+        (self.start, self.end, self.recovery_point, self.sealed_end, self.cleaned_to) = (to, to, to, to, to);
         if Offset::ZERO < to {
             // Its name is all that tells the next start where the log is.
             self.active().file(&folder).map_err(io_at(&*folder))?;

@@ -108,6 +108,8 @@ pub struct Log {
     end: Offset,
     /// Everything below is on the disk.
     recovery_point: Offset,
+    /// See [`Log::sealed_end`].
+    sealed_end: Offset,
     epochs: Epochs,
     producers: Producers,
     /// Transactions whose coordinators are being asked.
@@ -126,6 +128,8 @@ pub struct Log {
     /// Since the last housekeeping.
     touched: bool,
     last_flush: WallMs,
+    /// What the log was like at that flush.
+    synced_shape: Option<flush::Shape>,
     /// Bytes appended since the last producer snapshot.
     bytes_since_snapshot: u64,
 }
@@ -172,6 +176,17 @@ impl Log {
     /// Everything below is on the disk.
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point
+    }
+
+    /// The segments below are on the disk as they were closed: what to note as [`OpenAs::recovery_point`]. That the records of one are there is
+    /// not enough, for closing it ends its indexes and cuts its tail.
+    pub fn sealed_end(&self) -> Offset {
+        self.sealed_end
+    }
+
+    /// Where the segment begins that is written to.
+    pub fn active_base(&self) -> Offset {
+        self.active().base
     }
 
     /// Bytes of all its segments' records.

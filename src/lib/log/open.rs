@@ -17,6 +17,7 @@ use super::append::{EPOCH_FILE, Gathered, marker_of};
 use super::compact::COMPACTING;
 use super::epochs::Epochs;
 use super::error::io_at;
+use super::flush::sync_file;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
@@ -86,6 +87,7 @@ impl Log {
             start: opened.log_start,
             end: opened.log_start,
             recovery_point: opened.recovery_point,
+            sealed_end: Offset::ZERO,
             epochs: epochs.unwrap_or_default(),
             producers: Producers::default(),
             verifications: Verifications::default(),
@@ -97,6 +99,7 @@ impl Log {
             gathered: Gathered::default(),
             touched: false,
             last_flush: now,
+            synced_shape: None,
             bytes_since_snapshot: 0,
         };
         log.open_segments(opened, &listing)?;
@@ -106,6 +109,11 @@ impl Log {
             return Ok(log);
         }
         log.recovery_point = opened.recovery_point.min(log.end);
+        log.sealed_end = log.segments.get(log.segment_of(log.recovery_point)).map_or(Offset::ZERO, |segment| segment.base);
+        if opened.shutdown == Shutdown::Clean && !log.has_closed_unsynced() {
+            // The stop has synced the records of the active segment, too.
+            log.recovery_point = log.end;
+        }
         let (start, end) = (log.start, log.end);
         let is_learnt = !has_epochs && start < end;
         if is_learnt {
@@ -143,13 +151,13 @@ impl Log {
             let indexed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || (lens.has_index && lens.has_timeindex));
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
+            let synced = next.is_some_and(|next| next <= opened.recovery_point);
             let from = match opened.shutdown {
                 _ if !last && !indexed => Some(ScanFrom::Start),
                 Shutdown::Clean => last.then_some(ScanFrom::LastEntry),
                 // The last but one too: the process may have died between making the next file and closing this one.
-                Shutdown::ProcessDied => (self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry),
+                Shutdown::ProcessDied => (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry),
                 Shutdown::PowerLost => {
-                    let synced = next.is_some_and(|next| next <= opened.recovery_point);
                     // Whoever looks for a time passes over a segment without any, and earlier versions compacted without syncing the index.
                     let timed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || 0 < lens.timeindex);
                     (!synced || !timed).then_some(ScanFrom::Start)
@@ -164,6 +172,10 @@ impl Log {
                     self.open_drop_behind(i)?;
                 }
                 self.open_finish(i, from, torn_at).map_err(io_at(&*self.folder))?;
+                if synced {
+                    // Its indexes were written anew, and the next start trusts them.
+                    Kind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(&self.folder, base))).map_err(io_at(&*self.folder))?;
+                }
                 self.open_drop_covered(i)?;
             }
             i += 1;

@@ -87,7 +87,7 @@ impl Notes {
         let (mut recovery, mut starts, mut cleaned) = (Offsets::new(), Offsets::new(), Offsets::new());
         for partition in table.partitions() {
             let tp = partition.tp();
-            if let Some((point, start, clean)) = partition.with_log(|log| (log.recovery_point(), log.start(), log.cleaned_to())) {
+            if let Some((point, start, clean)) = partition.with_log(|log| (log.sealed_end(), log.start(), log.cleaned_to())) {
                 if Offset::ZERO < clean {
                     cleaned.insert(tp.clone(), clean);
                 }
