@@ -99,6 +99,8 @@ impl Log {
         if !std::mem::take(&mut self.touched) {
             return self.cool();
         }
+        // A log that never rests would come to hold a descriptor for each of its segments. Who reads one opens it again.
+        self.segments.iter_mut().take_while(|segment| segment.base < self.sealed_end).for_each(Segment::cool);
         if self.bytes_since_snapshot < SNAPSHOT_BYTES || self.poisoned {
             return Ok(());
         }

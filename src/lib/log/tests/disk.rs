@@ -148,3 +148,18 @@ fn epochs_whose_file_was_lost_are_learnt_from_the_records() {
         assert_eq!(ends(&open(folder.path(), &config, opened)), known);
     }
 }
+
+#[test]
+fn a_log_that_never_rests_lets_go_of_its_closed_segments() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[("segment.bytes", "1048576")]), CLEAN);
+    for _ in 0..3 {
+        log.append_as_leader(&batch(&[&[1; 600_000]], NOW.0), epoch(0), NOW).expect("appends");
+    }
+    let files: Vec<_> = log.segments.iter().map(|segment| Arc::downgrade(segment.file(log.folder()).expect("opens"))).collect();
+    let flushed = log.closed_flush_job().expect("is fine").expect("two are closed").run();
+    log.flushed(flushed, NOW).expect("is fine");
+    log.housekeeping(NOW, log.end(), false).expect("keeps house");
+    assert_eq!(files.iter().map(|file| file.upgrade().is_some()).collect::<Vec<_>>(), [false, false, true]);
+    assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).len(), 3);
+}
