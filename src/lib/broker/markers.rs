@@ -14,6 +14,7 @@ use crate::wire::api::k27_write_txn_markers::{
 };
 use crate::wire::error::ErrorCode;
 
+use super::flushes::Flushing;
 use super::groups::OFFSETS_TOPIC;
 use super::node::{INTERNAL_COMMIT_MS_MAX, Node};
 use super::partition::{Partition, Written};
@@ -26,8 +27,8 @@ const EPOCH_RAISING_VERSION: i8 = 2;
 enum Marked {
     /// Nothing is waited for.
     Done(ErrorCode),
-    /// It is in the log, but not on all replicas in sync.
-    Waits(Arc<Partition>, Written),
+    /// It is in the log, but not on all replicas in sync, or not on the disk.
+    Waits(Arc<Partition>, Written, Option<Flushing>),
     /// The coordinator of the groups in that partition is at it.
     Groups(Pin<Box<dyn Future<Output = ErrorCode> + Send>>),
 }
@@ -92,24 +93,25 @@ impl Node {
         }
         let (tick, now) = (self.clock.tick(), self.clock.wall());
         match partition.append(&ValidBatch::marker(end, now), Acks::All, tick, now) {
-            Ok(Written { committed: true, flush: None, .. }) => Marked::Done(ErrorCode::None),
-            Ok(written) => Marked::Waits(Arc::clone(partition), written),
+            Ok(Written { committed: true, needs_flush: false, .. }) => Marked::Done(ErrorCode::None),
+            Ok(written) => {
+                let flush = written.needs_flush.then(|| self.flushes.begin(partition, written.end(), now));
+                Marked::Waits(Arc::clone(partition), written, flush)
+            }
             Err(error) => Marked::Done(to_wire::write(&error)),
         }
     }
 
     async fn settled(&self, marked: Marked, deadline: Tick) -> ErrorCode {
-        let (partition, mut written) = match marked {
+        let (partition, written, flush) = match marked {
             Marked::Done(code) => return code,
             Marked::Groups(ending) => return ending.await,
-            Marked::Waits(partition, written) => (partition, written),
+            Marked::Waits(partition, written, flush) => (partition, written, flush),
         };
-        if let Some(job) = written.flush.take() {
-            let (on, now) = (Arc::clone(&partition), self.clock.wall());
-            let flushed = tokio::task::spawn_blocking(move || on.flush(job, now)).await;
-            if !matches!(flushed, Ok(Ok(()))) {
-                return ErrorCode::KafkaStorageError;
-            }
+        if let Some(flush) = flush
+            && !flush.succeeds().await
+        {
+            return ErrorCode::KafkaStorageError;
         }
         to_wire::outcome(partition.committed(written.end(), written.epoch, self.clock.tick(), deadline).await)
     }

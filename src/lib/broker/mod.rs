@@ -13,6 +13,7 @@ mod coordinators;
 mod disk;
 mod dispatch;
 mod features;
+mod flushes;
 mod groups;
 mod handlers;
 mod line;

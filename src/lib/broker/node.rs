@@ -12,6 +12,7 @@ use crate::types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, Uuid};
 use crate::wire::records::{BatchView, RecordError, split_batches};
 
 use super::disk::Disk;
+use super::flushes::Flushes;
 use super::groups::GroupCoordinators;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
@@ -38,6 +39,8 @@ pub struct Node {
     pub folder: Arc<DataFolder>,
     /// How the disk under it does.
     pub disk: Disk,
+    /// Syncs that requests wait for.
+    pub(super) flushes: Flushes,
     /// What the node knows of the cluster.
     pub metadata: Metadata,
     /// Its part in the quorum that keeps the metadata.
@@ -123,6 +126,7 @@ impl Node {
             clock,
             folder,
             disk: Disk::default(),
+            flushes: Flushes::default(),
             metadata,
             quorum,
             partitions,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
 use crate::log::{
-    AppendError, Appended, FlushJob, Log, LogConfig, LogError, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
+    AppendError, Appended, Log, LogConfig, LogError, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
 };
 use crate::replica::{
     Acks, Assignment, CopyAsk, Effect, Event, IsrAnswer, LeaderSaid, Outcome, Refusal, Replica, ReplicaRules, Ticket, Todo,
@@ -38,6 +38,8 @@ pub struct Partition {
     rules: RwLock<Arc<ValidateRules>>,
     /// Wakes who syncs the closed segments of all partitions.
     rolled: Arc<Notify>,
+    /// See [`Partition::flush_turn`].
+    flushing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -124,8 +126,8 @@ pub struct Written {
     pub epoch: LeaderEpoch,
     /// Whether every replica in sync has it already.
     pub committed: bool,
-    /// What `flush.messages` asks to be synced before the answer.
-    pub flush: Option<FlushJob>,
+    /// Whether `flush.messages` asks for a sync before the answer.
+    pub needs_flush: bool,
 }
 
 impl Written {
@@ -218,7 +220,14 @@ impl Partition {
             due: Due::default(),
             proposals,
         };
-        Partition { tp, topic_id, state: Mutex::new(state), rules: RwLock::new(Arc::new(rules)), rolled }
+        Partition {
+            tp,
+            topic_id,
+            state: Mutex::new(state),
+            rules: RwLock::new(Arc::new(rules)),
+            rolled,
+            flushing: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Which one it is.
@@ -299,23 +308,26 @@ impl Partition {
         // The last one is written with those that were gathered before it.
         let together = more || log.has_gathered();
         let appended = if together { log.gather_as_leader(batch, epoch, now)? } else { log.append_as_leader(batch, epoch, now)? };
-        let due = log.flush_due(now);
+        let needs_flush = log.flush_due(now);
+        // A batch that is sent again stands in the log, and no sync can vouch for it any more.
+        if needs_flush && log.is_poisoned() {
+            return Err(AppendError::Poisoned.into());
+        }
         if !appended.duplicate {
             let end = log.end();
             state.due.copies = true;
             state.step(tick, Event::Appended { end });
         }
-        if due || !more {
+        if !more {
             state.publish().map_err(AppendError::from)?;
         }
         let log = state.log.as_mut().ok_or(WriteError::Gone)?;
         let log_start = log.start();
-        let flush = if due { log.flush_job().map_err(|error| AppendError::Io(std::io::Error::other(error)))? } else { None };
         let chores = Chores::after_append(log, segments_count, now);
         let committed = state.replica.is_committed(appended.last.next());
         drop(guard);
         self.begin(chores);
-        Ok(Written { appended, log_start, epoch, committed, flush })
+        Ok(Written { appended, log_start, epoch, committed, needs_flush })
     }
 
     /// What a producer has to show before it writes here in a transaction: see [`Log::begin_verification`].

@@ -745,8 +745,10 @@ mod tests {
         builder.append(0, None, Some(b"v"), &[]).expect("room");
         let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
         let written = partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends");
-        partition.flush(written.flush.expect("is asked for"), clock.wall()).expect_err("leads nowhere");
+        assert!(written.needs_flush);
+        assert!(!partition.flush_all(clock.wall()), "leads nowhere");
         std::fs::remove_file(&broken).expect("removes");
+        assert!(!partition.flush_all(clock.wall()), "who waited behind it is not told otherwise");
         partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect_err("is not on the disk");
     }
 }

@@ -52,6 +52,13 @@ pub struct FlushedTo {
     shape: Shape,
 }
 
+impl FlushedTo {
+    /// Whether it went well, where no log is left to take note of it.
+    pub fn outcome(self) -> Result<(), LogError> {
+        self.result.map(drop)
+    }
+}
+
 impl FlushJob {
     /// Syncs. Takes as long as the disk takes.
     pub fn run(self) -> FlushedTo {

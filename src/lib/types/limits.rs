@@ -89,3 +89,5 @@ pub const LOADED_PARTITIONS_MAX: usize = 256;
 pub const LOADS_MAX: u32 = 8;
 /// Groups and brokers whose settings one request is told: any name has some, a few kilobytes of them.
 pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
+/// Partitions that are synced at a time for requests that wait: each takes a thread.
+pub const FLUSHES_AT_ONCE_MAX: usize = 32;

@@ -124,21 +124,17 @@ impl OwnLog {
     /// Appends a batch. To be called under the coordinator's lock, so that the log has the order of its steps.
     pub fn append(&self, node: &Node, batch: &ValidBatch) -> Result<Stored, WriteError> {
         match self.partition.append_under(Some(self.leader_epoch), batch, Acks::All, node.clock.tick(), node.clock.wall())? {
-            Written { committed: true, flush: None, .. } => Ok(Stored::Committed),
+            Written { committed: true, needs_flush: false, .. } => Ok(Stored::Committed),
             written => Ok(Stored::Waits(written)),
         }
     }
 
     /// Waits for the disk and for the other replicas, not longer than an operator allows.
-    pub async fn committed(&self, node: &Node, mut written: Written) -> Result<(), NotStored> {
+    pub async fn committed(&self, node: &Node, written: Written) -> Result<(), NotStored> {
         let deadline = node.clock.tick().plus_ms(node.settings().offsets_commit_timeout_ms);
         let end = written.end();
-        if let Some(job) = written.flush.take() {
-            let (partition, wall) = (self.partition.clone(), node.clock.wall());
-            let flushed = tokio::task::spawn_blocking(move || partition.flush(job, wall)).await;
-            if !matches!(flushed, Ok(Ok(()))) {
-                return Err(NotStored::Storage);
-            }
+        if written.needs_flush && !node.flushes.begin(&self.partition, end, node.clock.wall()).succeeds().await {
+            return Err(NotStored::Storage);
         }
         match self.partition.committed(end, written.epoch, node.clock.tick(), deadline).await {
             Outcome::Committed => Ok(()),

@@ -82,7 +82,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
                             turn.gathered(&on);
                         }
                         let answer = answer_of(&written);
-                        let waits = written.flush.is_some() || (*acks == Acks::All && !written.committed);
+                        let waits = written.needs_flush || (*acks == Acks::All && !written.committed);
                         if waits {
                             waiting.push(Waiting { place, on, written });
                         }
@@ -182,7 +182,7 @@ async fn open(
             let answer = match written {
                 Ok(written) => {
                     let answer = answer_of(&written);
-                    if written.flush.is_some() || (acks == Acks::All && !written.committed) {
+                    if written.needs_flush || (acks == Acks::All && !written.committed) {
                         waiting.push(Waiting { place, on, written });
                     }
                     answer
@@ -334,15 +334,17 @@ async fn finish(
     acks: Acks,
     deadline: Tick,
 ) -> Answer<ProduceResponse> {
-    for Waiting { place, on, written } in waiting {
+    let flush = |Waiting { on, written, .. }: &Waiting| {
+        written.needs_flush.then(|| cx.node.flushes.begin(on, written.end(), cx.node.clock().wall()))
+    };
+    let flushes: Vec<_> = waiting.iter().map(flush).collect();
+    for (Waiting { place, on, written }, flush) in waiting.into_iter().zip(flushes) {
         let mut code = ErrorCode::None;
         let (end, epoch) = (written.end(), written.epoch);
-        if let Some(job) = written.flush {
-            let (on, wall) = (Arc::clone(&on), cx.node.clock().wall());
-            let flushed = tokio::task::spawn_blocking(move || on.flush(job, wall)).await;
-            if !matches!(flushed, Ok(Ok(()))) {
-                code = ErrorCode::KafkaStorageError;
-            }
+        if let Some(flush) = flush
+            && !flush.succeeds().await
+        {
+            code = ErrorCode::KafkaStorageError;
         }
         if acks == Acks::All && code == ErrorCode::None {
             code = to_wire::outcome(on.committed(end, epoch, cx.node.clock().tick(), deadline).await);

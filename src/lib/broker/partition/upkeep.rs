@@ -54,12 +54,23 @@ impl Partition {
         job.map_or(Ok(()), |job| self.flush(job, now))
     }
 
+    /// Waits until no other request has the partition synced.
+    pub async fn flush_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.flushing.lock().await
+    }
+
+    /// Brings all that was appended to the disk, on this thread, and returns whether it is there.
+    pub fn flush_all(&self, now: WallMs) -> bool {
+        let Some(Ok(job)) = self.with_log(Log::flush_job) else { return false };
+        job.is_none_or(|job| self.flush(job, now).is_ok())
+    }
+
     /// Runs a flush on this thread and takes note of it.
     pub fn flush(&self, job: FlushJob, now: WallMs) -> Result<(), LogError> {
         let flushed = job.run();
         match &mut self.lock().log {
             Some(log) => log.flushed(flushed, now),
-            None => Ok(()),
+            None => flushed.outcome(),
         }
     }
 

@@ -216,12 +216,11 @@ impl Fetcher {
         let now = self.node.clock.wall();
         let due = |key: &Key| {
             let partition = &self.followed.get(key).filter(|_| self.wanted.contains_key(key))?.partition;
-            let job = partition.with_log(|log| if log.flush_due(now) { log.flush_job() } else { Ok(None) })?.transpose()?;
-            Some((*key, Arc::clone(partition), job))
+            let end = partition.with_log(|log| log.flush_due(now).then(|| log.end()))??;
+            Some((*key, self.node.flushes.begin(partition, end, now)))
         };
-        for (key, partition, job) in self.changed.iter().filter_map(due).collect::<Vec<_>>() {
-            let flushed = tokio::task::spawn_blocking(move || partition.flush(job?, now)).await;
-            if !matches!(flushed, Ok(Ok(()))) {
+        for (key, flush) in self.changed.iter().filter_map(due).collect::<Vec<_>>() {
+            if !flush.succeeds().await {
                 self.rest(key);
             }
         }
