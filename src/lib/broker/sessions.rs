@@ -287,7 +287,7 @@ impl Session {
     /// so that no partition starves the others of the request's byte limit.
     fn tell(&mut self, topic: &TopicRef, answer: &ResponsePartition) -> bool {
         let Some(place) = self.places.get_mut(&(topic.clone(), answer.partition_index)) else { return true };
-        let Some(mut partition) = self.partitions.remove(place) else { return true };
+        let Some(partition) = self.partitions.get_mut(place) else { return true };
         let now = (answer.high_watermark, answer.log_start_offset);
         let records = has_records(answer);
         let error = answer.error_code != 0;
@@ -295,11 +295,11 @@ impl Session {
         let news = records || error || says_more || partition.told != Some(now);
         // An error is told again until it is over, and so is that it is over.
         partition.told = (!error).then_some(now);
-        if records {
+        if records && let Some(partition) = self.partitions.remove(place) {
             *place = self.next_place;
             self.next_place += 1;
+            self.partitions.insert(*place, partition);
         }
-        self.partitions.insert(*place, partition);
         news
     }
 }
