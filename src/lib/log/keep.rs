@@ -14,6 +14,11 @@ use crate::types::{Offset, WallMs};
 
 /// Log that is written before another producer snapshot shortens the replay after a crash, in bytes.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
+/// How many producers are looked at in a second, on average, for those that are to be forgotten.
+const EXPIRY_PRODUCERS_PER_SECOND: u64 = 100;
+/// How often all of them are at least, within `producer.id.expiration.ms`. With the default that is every ten minutes, as in Kafka
+/// (`producer.id.expiration.check.interval.ms`).
+const EXPIRY_LOOKS: u64 = 144;
 
 /// What [`Log::housekeeping`] leaves to do away from the lock.
 #[derive(Debug, Default)]
@@ -72,7 +77,7 @@ impl Log {
     /// (`log.retention.check.interval.ms`); those below the log's start go in any case.
     pub fn housekeeping(&mut self, now: WallMs, high_watermark: Offset, retention: bool) -> Result<Housekeeping, LogError> {
         self.producers.settle(high_watermark);
-        self.producers.expire(now, self.config.producer_expiry_ms);
+        self.expire_producers(now);
         self.verifications.expire(now, self.config.producer_expiry_ms);
         // While closed segments wait for the disk it has enough to do.
         let is_behind = self.has_closed_unsynced();
@@ -92,6 +97,16 @@ impl Log {
             flush => flush?.flatten(),
         };
         Ok(Housekeeping { removal, flush, write_back, start_moved: start < self.start })
+    }
+
+    /// Appends wait while all producers are looked at, so the more there are, the more seldom it is done.
+    fn expire_producers(&mut self, now: WallMs) {
+        let expiry_ms = self.config.producer_expiry_ms;
+        let rest_ms = self.producers.entries.len() as u64 / EXPIRY_PRODUCERS_PER_SECOND * 1000;
+        if rest_ms.min(expiry_ms.unsigned_abs() / EXPIRY_LOOKS) <= now.0.abs_diff(self.expired_at.0) {
+            self.expired_at = now;
+            self.producers.expire(now, expiry_ms);
+        }
     }
 
     /// Leaves indexes and a snapshot where much was appended, and gives back window and files where nothing was.

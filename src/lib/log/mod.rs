@@ -112,6 +112,8 @@ pub struct Log {
     sealed_end: Offset,
     epochs: Epochs,
     producers: Producers,
+    /// When housekeeping last looked for those that are to be forgotten.
+    expired_at: WallMs,
     /// Transactions whose coordinators are being asked.
     verifications: Verifications,
     /// Where the newest producer snapshot is.

@@ -90,6 +90,7 @@ impl Log {
             sealed_end: Offset::ZERO,
             epochs: epochs.unwrap_or_default(),
             producers: Producers::default(),
+            expired_at: WallMs::default(),
             verifications: Verifications::default(),
             snapshot_at: None,
             cleaned_to: Offset::ZERO,

@@ -336,3 +336,18 @@ fn the_youngest_record_is_one_that_is_left() {
         }
     }
 }
+
+#[test]
+fn many_producers_are_looked_at_seldom_and_forgotten_all_the_same() {
+    let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[]));
+    let mut log = open(folder.path(), &config, CLEAN);
+    for id in 0..1000 {
+        let batch = stamped(&[b"a"], NOW.0, ProducerStamp { id, epoch: 0, base_sequence: 0 }, Attributes::default());
+        log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
+    }
+    let expiry_ms = config.producer_expiry_ms;
+    for (after_ms, count) in [(0, 1000), (expiry_ms - 1, 1000), (expiry_ms + 1000, 1000), (expiry_ms + 10_000, 0)] {
+        log.housekeeping(WallMs(NOW.0 + after_ms), log.end(), false).expect("keeps house");
+        assert_eq!(log.producers.entries.len(), count, "after {after_ms} ms");
+    }
+}
