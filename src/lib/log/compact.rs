@@ -29,10 +29,12 @@ use super::segment::{Kind, Segment};
 use super::{AbortedTxn, Log, LogError};
 use crate::os::{LogFile, remove_tree, sync_folder};
 use crate::types::{Offset, WallMs, limits};
-use crate::wire::records::BatchView;
+use crate::wire::records::{BatchView, split_batches};
 
 /// Where the replacements are written.
 pub(super) const COMPACTING: &str = "compacting";
+/// So much is gathered for one write.
+const WRITTEN_BYTES: usize = 256 << 10;
 
 /// Segments to be compacted.
 #[derive(Debug)]
@@ -147,21 +149,16 @@ impl CompactJob {
         let (mut taken, mut next) = (Vec::new(), Some(first));
         while let Some(source) = next {
             for_batches(&source, |batch| {
-                out.clear();
+                let before = out.len();
                 if batch.header().base_offset < self.end.get() {
                     cleaner.clean(batch, &mut out).map_err(io::Error::other)?;
                 } else {
                     out.extend_from_slice(batch.bytes());
                 }
-                is_changed |= out != batch.bytes();
-                if out.is_empty() {
-                    return Ok(());
-                }
-                let left = BatchView::first(&out).map_err(io::Error::other)?;
-                segment.file(work)?.write_at(segment.bytes_len, &out)?;
-                segment.appended(left.header(), work, self.index_interval_bytes);
-                Ok(())
+                is_changed |= out.get(before..) != Some(batch.bytes());
+                if out.len() < WRITTEN_BYTES { Ok(()) } else { self.run_write(&mut segment, &mut out, work) }
             })?;
+            self.run_write(&mut segment, &mut out, work)?;
             taken.push(source);
             next = sources.next_if(|next| {
                 let has_number = (next.base - segment.base).get() < i64::from(i32::MAX / 2);
@@ -175,6 +172,16 @@ impl CompactJob {
         Ok(Some(Compacted { segments, sources: taken, clean_to, cuts_count: self.cuts_count }))
     }
 
+    /// Moves batches to the end of a new segment.
+    fn run_write(&self, segment: &mut Segment, batches: &mut Vec<u8>, work: &Path) -> io::Result<()> {
+        segment.file(work)?.write_at(segment.bytes_len, batches)?;
+        for batch in split_batches(batches) {
+            segment.appended(batch.map_err(io::Error::other)?.header(), work, self.index_interval_bytes);
+        }
+        batches.clear();
+        Ok(())
+    }
+
     /// Gives a new segment the aborted transactions that end in it, but for those that have nothing left to leave out.
     fn run_aborted(&self, segment: &mut Segment, taken: &[Source], bare_markers: &BTreeSet<i64>, work: &Path) {
         let (base, end) = (segment.base, taken.last().map_or(segment.base, |last| last.end));
@@ -186,8 +193,6 @@ impl CompactJob {
 
     /// Brings a new segment to the disk with all its files: soon there are no others.
     fn run_sync(&self, mut segment: Segment, taken: &[Source], work: &Path) -> io::Result<Segment> {
-        // Where nothing is left there is no file yet.
-        segment.file(work)?;
         segment.seal(work)?;
         if let Some(last) = taken.last() {
             // Records without a timestamp are as old as their file.
