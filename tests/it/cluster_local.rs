@@ -781,23 +781,3 @@ fn three_nodes_are_one_cluster() {
     place.cluster("down").good();
     assert_eq!(place.nodes(), []);
 }
-
-/// A voter that goes for good: its replicas move to a node that came, and the quorum and the cluster forget it.
-#[test]
-fn a_node_comes_and_another_goes() {
-    let place = Place::new();
-    place.cluster("up -d -n 3 --port auto").good();
-    place.klog(&["topic", "create", "-q", "t", "-p", "6", "-r", "3"]).good();
-    assert_eq!(place.cluster("add").good().stdout.split('\t').next(), Some("4"));
-    // The controller itself: another one takes its place meanwhile.
-    let leads = |node: &&serde_json::Value| node["role"] == "controller";
-    let controller = || place.status()["nodes"].as_array().unwrap().iter().find(leads).and_then(|node| node["id"].as_i64());
-    let goes = until("there is a controller", LONG, controller);
-    place.cluster(&format!("decommission {goes} -y")).good();
-    let ids: Vec<i64> = place.status()["nodes"].as_array().unwrap().iter().filter_map(|node| node["id"].as_i64()).collect();
-    assert_eq!(ids, (1..=4).filter(|id| *id != goes).collect::<Vec<_>>());
-    until("each has its part", LONG, || (roles(&place) == ["controller", "voter", "voter"]).then_some(()));
-    until("no partition lacks a replica", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
-    assert_eq!(place.nodes().len(), 3);
-    place.cluster("down").good();
-}

@@ -29,7 +29,7 @@ const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "clu
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
 /// Modules in which futures may be awaited.
 const ASYNC: &[&str] = &["client", "broker", "cluster"];
-const NON_TEST_LINES_MAX: usize = 800;
+const LINES_MAX: usize = 800;
 
 /// A Rust file, taken apart.
 struct Source {
@@ -257,8 +257,9 @@ fn tidy_nothing_is_written_where_it_may_not_stand() {
 fn tidy_files_are_short_and_say_what_they_own() {
     let mut bad = Vec::new();
     for source in ["src", "tests", "benches", "fuzz", "examples"].into_iter().flat_map(sources) {
-        if NON_TEST_LINES_MAX < source.code.len() {
-            bad.push(format!("{}: {} lines without tests", source.path, source.code.len()));
+        let lines_count = source.text.lines().count();
+        if LINES_MAX < lines_count {
+            bad.push(format!("{}: {lines_count} lines", source.path));
         }
         let opened = source.text.starts_with("//!") || source.text.starts_with("#!");
         if !opened {
