@@ -420,3 +420,14 @@ fn a_reader_up_to_an_end_outlives_no_cluster() {
     assert!(code == Some(1) && rest.len() < 999 * line.len(), "{code:?} after {} bytes: {stderr}", rest.len());
     assert!(stderr.contains("no broker can be reached") && stderr.contains(node.address()), "{stderr}");
 }
+
+/// The second fetch takes its time, as over a slow link: the node waits for more bytes than there are.
+#[test]
+fn who_follows_by_time_waits_for_older_records_that_are_on_their_way() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "3"], b"");
+    timed(&node, "0", &[10, 20]);
+    timed(&node, "1", &[30]);
+    let slow = ["-X", "max.partition.fetch.bytes=100", "-X", "fetch.min.bytes=10000", "-X", "fetch.max.wait.ms=3500"];
+    check(&node, &[&["consume", "t", "--order", "time", "--timeout", "3s"][..], &slow].concat(), "10\n20\n30\n");
+}

@@ -100,6 +100,14 @@ impl Consumer {
         self.board.state().unreachable.clone().map(|tried| ClientError::NoBroker { tried })
     }
 
+    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet. Not while it cannot be read. For who
+    /// merges partitions by time (as KIP-695 does).
+    pub fn is_behind(&self, tp: &TopicPartition) -> bool {
+        let state = self.board.state();
+        let readable = state.partitions.get(tp).filter(|reading| reading.unread.is_none());
+        readable.is_some_and(|reading| reading.position.zip(reading.end).is_none_or(|(position, end)| position < end))
+    }
+
     /// Whether a partition waits for its leader: nobody has said yet where reading begins, or it could not be read when that was last tried.
     /// Leaders come and go, so once is nothing to speak of.
     pub fn waits_for_leader(&self, tp: &TopicPartition) -> bool {

@@ -362,7 +362,10 @@ impl Reader {
         // Where a partition changed hands both leaders may have been asked for the same place: what the first one says counts.
         let is_there =
             |reading: &Reading| reading.token == asked.token && reading.sought.is_none() && reading.ahead == Some(asked.ask.offset);
-        if !state.partitions.get(&tp).is_some_and(is_there) {
+        let Some(reading) = state.partitions.get_mut(&tp) else { return };
+        let last_stable = Offset::new(answer.last_stable_offset).filter(|_| self.board.config.isolation == Isolation::ReadCommitted);
+        reading.end = last_stable.or(Offset::new(answer.high_watermark)).or(reading.end);
+        if !is_there(reading) {
             return;
         }
         state.heard(&tp, asked.token, readable);

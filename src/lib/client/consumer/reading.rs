@@ -80,6 +80,8 @@ pub(super) struct Reading {
     pub(super) ahead: Option<Offset>,
     /// The epoch of the last record read ahead.
     pub(super) last_epoch: Option<LeaderEpoch>,
+    /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
+    pub(super) end: Option<Offset>,
     pub(super) paused: bool,
     pub(super) failed: bool,
     pub(super) not_before: Option<Instant>,
@@ -267,7 +269,7 @@ impl State {
         self.last_token += 1;
         self.given_up.remove(tp);
         let at = if let Position::At(offset) = position { Some(offset) } else { None };
-        let (paused, lives) = self.partitions.get(tp).map(|reading| (reading.paused, reading.lives)).unwrap_or_default();
+        let (end, paused, lives) = self.partitions.get(tp).map(|reading| (reading.end, reading.paused, reading.lives)).unwrap_or_default();
         let reading = Reading {
             token: self.last_token,
             sought: at.is_none().then_some(position),
@@ -276,6 +278,7 @@ impl State {
             position: at,
             ahead: at,
             last_epoch: None,
+            end,
             paused,
             failed: false,
             not_before: None,

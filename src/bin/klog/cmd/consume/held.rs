@@ -11,6 +11,8 @@ use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
 /// More than that of one partition is not read ahead.
 const PARTITION_BYTES_MAX: usize = 4 << 20;
+/// How long others wait for a partition that has more and gives nothing: its leader may stand still.
+const BEHIND_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// One record.
 #[derive(Debug)]
@@ -85,6 +87,8 @@ struct Queue {
     items: VecDeque<(Duration, Item)>,
     bytes_len: usize,
     paused: bool,
+    /// Since when others wait for what its leader is known to have.
+    missed_since: Option<Duration>,
 }
 
 impl Merge {
@@ -103,6 +107,28 @@ impl Merge {
             return;
         }
         queue.items.push_back((self.waited, item));
+    }
+
+    /// A partition has moved on, whether or not there is something to show for it.
+    pub fn heard(&mut self, tp: &TopicPartition) {
+        if let Some(queue) = self.waiting.get_mut(tp) {
+            queue.missed_since = None;
+        }
+    }
+
+    /// Whether one of the partitions that are `behind` their leaders has nothing here, and is still waited for.
+    pub fn misses(&mut self, behind: &[&TopicPartition]) -> bool {
+        let mut misses = false;
+        for tp in behind {
+            let queue = self.waiting.entry((*tp).clone()).or_default();
+            misses |= queue.items.is_empty() && self.waited < *queue.missed_since.get_or_insert(self.waited) + BEHIND_WAIT_MAX;
+        }
+        misses
+    }
+
+    /// Whether a record waits for its turn.
+    pub fn holds_records(&self) -> bool {
+        self.waiting.values().any(|queue| 0 < queue.bytes_len)
     }
 
     /// More was waited for, for so long.
@@ -218,6 +244,19 @@ mod tests {
         assert_eq!(seen, [vec![], vec![(0, 0)], vec![(0, 1)], vec![(0, 2)], vec![(0, 3)]]);
         merge.waits(WAIT * 100);
         assert_eq!(all(&mut merge, &[tp(0), tp(1)], None), [], "up to an end, all are waited for");
+    }
+
+    #[test]
+    fn a_partition_that_has_more_is_waited_for_while_it_moves_on() {
+        let mut merge = Merge::default();
+        merge.push(&tp(0), record(0, 10));
+        assert!(!merge.misses(&[&tp(0)]));
+        for _ in 0..3 {
+            merge.heard(&tp(1));
+            assert!(merge.misses(&[&tp(0), &tp(1)]));
+            merge.waits(BEHIND_WAIT_MAX);
+        }
+        assert!(!merge.misses(&[&tp(0), &tp(1)]), "its leader stands still");
     }
 
     #[test]

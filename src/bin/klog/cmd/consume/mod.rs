@@ -258,7 +258,9 @@ impl Reading<'_> {
                     self.talk.note("the group has given us nothing yet: it may wait for a member that is gone (klog group describe)");
                 }
             }
-            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= last_record.elapsed()) {
+            // Who follows would take what is held for all that there is.
+            let holds = || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::holds_records);
+            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= last_record.elapsed()) && !holds() {
                 full = self.emit(options.count, plan, true)?;
                 return if full { Ok(self.outcome()) } else { self.timed_out(options, plan) };
             }
@@ -389,6 +391,7 @@ impl Reading<'_> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let Reading { printer, merge: Some(merge), in_group, .. } = self else { return Ok(false) };
+        merge.heard(tp);
         let _ = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(());
@@ -411,7 +414,11 @@ impl Reading<'_> {
     fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
         let Reading { printer, merge: Some(merge), out, .. } = self else { return Ok(false) };
         let wait_max = if all { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL) };
-        while let Some((tp, item)) = merge.next(plan.open(), wait_max) {
+        // Silence says that a partition has nothing older only once all that it had was read.
+        let behind: Vec<_> = plan.open().iter().filter(|tp| !all && !plan.has_end() && self.consumer.is_behind(tp)).collect();
+        while !merge.misses(&behind)
+            && let Some((tp, item)) = merge.next(plan.open(), wait_max)
+        {
             let index = out.index(&tp);
             match item {
                 Item::Passed(next) => out.passed(index, next),
