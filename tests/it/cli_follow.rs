@@ -231,3 +231,17 @@ fn who_joins_cooperative_members_reads_its_share_to_the_end() {
     member.expect("a\na\n");
     check(&node, &["consume", "t", "-g", "g", "-e", "-X", "heartbeat.interval.ms=1000"], "a\n");
 }
+
+#[test]
+fn who_follows_some_partitions_sees_those_of_topics_that_come_later() {
+    let node = Node::start();
+    ok(&node, &["produce", "t-1"], b"1\n");
+    let mut following = Following::start(&node, &["-r", "t-.*", "-p", "0", "-X", "metadata.max.age.ms=50", "--timeout", "20s"]);
+    following.expect("1\n");
+    ok(&node, &["topic", "create", "t-2", "-p", "2"], b"");
+    ok(&node, &["produce", "t-2", "-p", "1"], b"other\n");
+    for line in ["2\n", "3\n"] {
+        ok(&node, &["produce", "t-2", "-p", "0"], line.as_bytes());
+        following.expect(line);
+    }
+}

@@ -29,6 +29,8 @@ pub enum Wanted {
 pub struct Later {
     client: Client,
     wanted: Wanted,
+    /// The numbers of the partitions, where not all are wanted.
+    only: Option<BTreeSet<i32>>,
     /// Partitions that are read no more since their topic was deleted.
     gone: BTreeSet<TopicPartition>,
     look_at: Instant,
@@ -49,9 +51,9 @@ impl Wanted {
 }
 
 impl Later {
-    pub fn new(client: &Client, wanted: Wanted) -> Later {
+    pub fn new(client: &Client, wanted: Wanted, only: Option<BTreeSet<i32>>) -> Later {
         let look_at = Instant::now() + client.config().metadata_age_max;
-        Later { client: client.clone(), wanted, gone: BTreeSet::new(), look_at, look: None }
+        Later { client: client.clone(), wanted, only, gone: BTreeSet::new(), look_at, look: None }
     }
 
     /// The topic of this partition was deleted: it is new when it is there again.
@@ -80,6 +82,7 @@ impl Later {
         let tps = self.wanted.of(&cluster).into_iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
         });
+        let tps = tps.filter(|tp| self.only.as_ref().is_none_or(|only| only.contains(&tp.partition.get())));
         tps.filter(|tp| self.gone.remove(tp) || !read.contains(tp)).collect()
     }
 }

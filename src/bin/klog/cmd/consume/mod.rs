@@ -95,9 +95,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let Some(ends) = reading.tail(windows, &options, stop.clone()).await? else { return Ok(reading.outcome()) };
             plan = Plan::after(&ends);
         }
-        // The group says what its members read, and partitions that were chosen by number are all there.
-        if options.group.is_none() && options.partitions.is_none() && !plan.has_end() {
-            reading.later = Some(Later::new(&session.client, wanted));
+        // The group says what its members read.
+        if options.group.is_none() && !plan.has_end() {
+            reading.later = Some(Later::new(&session.client, wanted, options.partitions.clone()));
         }
         reading.read(&options, &topics, &mut plan, stop).await
     });
