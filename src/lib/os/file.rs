@@ -4,8 +4,8 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSliceMut};
-use std::os::fd::{AsRawFd as _, BorrowedFd};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd};
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -226,6 +226,23 @@ impl FileSlice {
 
     /// Brings it into the page cache. Blocks while the disk reads.
     pub fn load(&self) -> io::Result<()> {
+        self.load_uncopied().or_else(|_| self.load_copied())
+    }
+
+    /// What is sent to the null device is read from the disk and copied nowhere, at half the CPU. Not every sandbox has one.
+    fn load_uncopied(&self) -> io::Result<()> {
+        let null = OpenOptions::new().write(true).open("/dev/null")?;
+        if !null.metadata()?.file_type().is_char_device() {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        let mut sent = 0;
+        while sent < self.bytes_len {
+            sent += sendfile(null.as_fd(), self, sent)?;
+        }
+        Ok(())
+    }
+
+    fn load_copied(&self) -> io::Result<()> {
         let mut scratch = vec![0; LOAD_BYTES.min(self.bytes_len)];
         for from in (0..self.bytes_len).step_by(LOAD_BYTES) {
             let left = self.bytes_len - from;
@@ -273,7 +290,6 @@ fn copies_on_write(kind: FsType, inodes_max: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;
-    use std::os::fd::AsFd as _;
     use std::os::unix::net::UnixStream;
 
     use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
@@ -315,14 +331,15 @@ mod tests {
         file.sync().expect("syncs");
         let slice = FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART }.part(4097, 15 * PART);
         assert_eq!((slice.bytes_len, slice.is_in_memory()), (15 * PART, true));
-        for (from, bytes_len) in [(0, 0), (8 * PART, PART)] {
+        let ways = [FileSlice::load, FileSlice::load_copied];
+        for (load, from, bytes_len) in ways.into_iter().flat_map(|load| [(load, 0, 0), (load, 8 * PART, PART)]) {
             let (from, bytes_len) = (i64::try_from(from).expect("small"), i64::try_from(bytes_len).expect("small"));
             posix_fadvise(&slice.file.file, from, bytes_len, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
             if from == 0 && slice.is_in_memory() {
                 return println!("left out: this file system keeps everything in memory");
             }
             assert!(!slice.is_in_memory() || slice.is_cached(slice.position).is_none(), "{from}");
-            slice.load().expect("loads");
+            load(&slice).expect("loads");
             assert!(slice.is_in_memory());
         }
     }
