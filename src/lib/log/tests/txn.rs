@@ -257,3 +257,20 @@ fn nobody_is_told_of_an_aborted_transaction_whose_marker_is_gone() {
     drop(log);
     assert!(told(&open(folder.path(), &config, DIED)).is_empty());
 }
+
+#[test]
+fn among_many_aborted_transactions_a_reader_is_told_those_that_it_meets() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for id in 0..100 {
+        let records = stamped(&[b"a"], NOW.0, ProducerStamp { id, epoch: 0, base_sequence: 0 }, Attributes::default().transactional());
+        let abort = EndTxn { producer_id: id, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
+        for batch in [records, ValidBatch::marker(&abort, NOW)] {
+            log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
+        }
+    }
+    for from in 0..200 {
+        let told = log.aborted(offset(from), offset(from + 1)).expect("reads");
+        assert_eq!(told.iter().map(|txn| txn.producer_id).collect::<Vec<_>>(), [from / 2], "from {from}");
+    }
+}
