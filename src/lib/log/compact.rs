@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use super::clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 use super::error::io_at;
-use super::flush::sync_file;
+use super::flush::sync_segment;
 use super::pieces::Pieces;
 use super::producers::Producer;
 use super::segment::{Kind, Segment};
@@ -199,7 +199,7 @@ impl CompactJob {
             let modified = std::fs::metadata(Kind::Log.path(&self.folder, last.base))?.modified()?;
             File::open(Kind::Log.path(work, segment.base))?.set_modified(modified)?;
         }
-        Kind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(work, segment.base)))?;
+        sync_segment(work, segment.base)?;
         sync_folder(work)?;
         segment.cool();
         Ok(segment)

@@ -82,8 +82,13 @@ impl FlushJob {
     }
 }
 
+/// Brings all files of the segment that begins at `base` to the disk.
+pub(super) fn sync_segment(folder: &Path, base: Offset) -> io::Result<()> {
+    Kind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(folder, base)))
+}
+
 /// Brings a file to the disk, if there is one: an index without entries has none, and a segment that retention took has none any more.
-pub(super) fn sync_file(path: &Path) -> io::Result<()> {
+fn sync_file(path: &Path) -> io::Result<()> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         file => file?.sync_all(),

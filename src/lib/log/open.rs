@@ -17,7 +17,7 @@ use super::append::{EPOCH_FILE, Gathered, marker_of};
 use super::compact::COMPACTING;
 use super::epochs::Epochs;
 use super::error::io_at;
-use super::flush::sync_file;
+use super::flush::sync_segment;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
@@ -175,7 +175,7 @@ impl Log {
                 self.open_finish(i, from, torn_at).map_err(io_at(&*self.folder))?;
                 if synced {
                     // Its indexes were written anew, and the next start trusts them.
-                    Kind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(&self.folder, base))).map_err(io_at(&*self.folder))?;
+                    sync_segment(&self.folder, base).map_err(io_at(&*self.folder))?;
                 }
                 self.open_drop_covered(i)?;
             }
