@@ -93,7 +93,7 @@ impl Node {
         }
         let (tick, now) = (self.clock.tick(), self.clock.wall());
         match partition.append(&ValidBatch::marker(end, now), Acks::All, tick, now) {
-            Ok(Written { committed: true, needs_flush: false, .. }) => Marked::Done(ErrorCode::None),
+            Ok(written) if !written.must_wait(Acks::All) => Marked::Done(ErrorCode::None),
             Ok(written) => {
                 let flush = written.needs_flush.then(|| self.flushes.begin(partition, written.end(), now));
                 Marked::Waits(Arc::clone(partition), written, flush)

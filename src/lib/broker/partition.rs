@@ -131,6 +131,11 @@ pub struct Written {
 }
 
 impl Written {
+    /// Whether its answer has to wait, for the disk or for other replicas.
+    pub fn must_wait(&self, acks: Acks) -> bool {
+        self.needs_flush || (acks == Acks::All && !self.committed)
+    }
+
     /// The offset after its last record.
     pub fn end(&self) -> Offset {
         self.appended.last.next()

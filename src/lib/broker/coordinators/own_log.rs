@@ -124,7 +124,7 @@ impl OwnLog {
     /// Appends a batch. To be called under the coordinator's lock, so that the log has the order of its steps.
     pub fn append(&self, node: &Node, batch: &ValidBatch) -> Result<Stored, WriteError> {
         match self.partition.append_under(Some(self.leader_epoch), batch, Acks::All, node.clock.tick(), node.clock.wall())? {
-            Written { committed: true, needs_flush: false, .. } => Ok(Stored::Committed),
+            written if !written.must_wait(Acks::All) => Ok(Stored::Committed),
             written => Ok(Stored::Waits(written)),
         }
     }

@@ -82,8 +82,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
                             turn.gathered(&on);
                         }
                         let answer = answer_of(&written);
-                        let waits = written.needs_flush || (*acks == Acks::All && !written.committed);
-                        if waits {
+                        if written.must_wait(*acks) {
                             waiting.push(Waiting { place, on, written });
                         }
                         answer
@@ -182,7 +181,7 @@ async fn open(
             let answer = match written {
                 Ok(written) => {
                     let answer = answer_of(&written);
-                    if written.needs_flush || (acks == Acks::All && !written.committed) {
+                    if written.must_wait(acks) {
                         waiting.push(Waiting { place, on, written });
                     }
                     answer
