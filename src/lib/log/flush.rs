@@ -26,11 +26,13 @@ pub struct FlushJob {
     shape: Shape,
 }
 
-/// What a start needs of a log besides its records changes only when this does. It makes the active segment's other indexes anew.
+/// While this stays the same, a flush need only sync the records. The active segment's indexes of offsets and times are no part of it: a start
+/// after a power cut makes them anew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape {
     active_base: Offset,
     epoch: Option<LeaderEpoch>,
+    /// Those in the file: on a full disk an entry gets there later than its marker.
     aborted_count: usize,
     cuts_count: u64,
 }
@@ -145,7 +147,12 @@ impl Log {
 
     fn shape(&self) -> Shape {
         let active = self.active();
-        Shape { active_base: active.base, epoch: self.epochs.latest(), aborted_count: active.aborted.count(), cuts_count: self.cuts_count }
+        Shape {
+            active_base: active.base,
+            epoch: self.epochs.latest(),
+            aborted_count: active.aborted.written_count(),
+            cuts_count: self.cuts_count,
+        }
     }
 
     /// Takes note of a flush. After a failed one the log refuses appends for good; reads go on. One that could not open all of its files has
@@ -218,6 +225,27 @@ mod tests {
         taken
     }
 
+    /// Aborts a transaction of one record; gives what was synced beside its marker.
+    fn aborted(log: &mut Log) -> Vec<PathBuf> {
+        let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
+        synced(log, &stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 1);
+        let abort = EndTxn { producer_id: 5, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
+        synced(log, &ValidBatch::marker(&abort, NOW), 1).1
+    }
+
+    #[test]
+    fn an_abort_that_reaches_its_index_late_is_synced_then() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        let (own, index) = (Arc::clone(&log.folder), Kind::TxnIndex.path(&log.folder, offset(0)));
+        // A folder in its place stands for a full disk.
+        std::fs::create_dir(&index).expect("makes");
+        aborted(&mut log);
+        std::fs::remove_dir(&index).expect("removes");
+        log.active_mut().write_indexes(&own, false).expect("writes");
+        assert!(synced(&mut log, &batch(&[b"a"], NOW.0), 1).1.contains(&index));
+    }
+
     #[test]
     fn files_beside_the_records_are_synced_when_they_have_changed() {
         let folder = tempfile::tempdir().expect("a folder");
@@ -226,10 +254,7 @@ mod tests {
         assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.clone(), folder.path().to_owned()]));
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
         assert!(synced(&mut log, &plain, 1).1.contains(&own.join(EPOCH_FILE)));
-        let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
-        synced(&mut log, &stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 1);
-        let abort = EndTxn { producer_id: 5, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
-        assert!(synced(&mut log, &ValidBatch::marker(&abort, NOW), 1).1.contains(&Kind::TxnIndex.path(&own, offset(0))));
+        assert!(aborted(&mut log).contains(&Kind::TxnIndex.path(&own, offset(0))));
         // The second time it is a segment that was closed and synced before.
         for _ in 0..2 {
             synced(&mut log, &plain, 1);

@@ -54,6 +54,11 @@ impl<const N: usize> IndexFile<N> {
         self.written + self.tail.len()
     }
 
+    /// How many of them are in the file.
+    pub(super) fn written_count(&self) -> usize {
+        self.written
+    }
+
     /// The entries; maps the file where it has some and is not mapped yet.
     pub(super) fn entries(&self, path: impl FnOnce() -> PathBuf) -> io::Result<Entries<'_, N>> {
         if self.written == 0 {
