@@ -15,6 +15,7 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use nix::sys::signal::Signal;
 
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
@@ -270,6 +271,27 @@ fn synced_records_do_not_vouch_for_their_segment() {
     assert!(until("it is noted anew", LONG, noted).contains("t 0 0\n"));
     node.stop();
     assert!(noted().unwrap().contains("t 0 0\n"));
+}
+
+#[test]
+fn all_who_share_a_sync_that_fails_hear_of_it() {
+    let node = Node::start_with(&["--set", "log.flush.interval.messages=1"]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    with_topic(&mut raw, "t");
+    // One of the files that are synced leads nowhere.
+    let broken = node.data().join(format!("t-0/{:020}.txnindex", 0));
+    std::os::unix::fs::symlink(&broken, &broken).unwrap();
+    // One request each: a connection that is amid several when the disk fails is closed instead.
+    let mut producers: Vec<_> = (0..20).map(|_| Raw::connect(node.address()).unwrap()).collect();
+    node.pause();
+    for raw in &mut producers {
+        raw.send(7, &produce("t", 1, batch(0, 100))).unwrap();
+    }
+    node.signal(Signal::SIGCONT);
+    for raw in &mut producers {
+        let (_, answer) = raw.read::<ProduceRequest>(7).unwrap().unwrap();
+        assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::KafkaStorageError.code());
+    }
 }
 
 #[test]

@@ -194,3 +194,16 @@ fn a_crash_amid_an_exchange_loses_nothing() {
         assert_eq!(steps_count, 16, "three segments become one");
     }
 }
+
+#[test]
+fn a_segment_that_takes_several_writes_is_whole() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[("cleanup.policy", "compact")]), CLEAN);
+    for key in (0..200).chain([0]) {
+        put(&mut log, key, &[key; 5000], NOW.0);
+    }
+    log.roll(NOW).expect("rolls");
+    let kept = read_all(&log, offset(1), usize::MAX);
+    compact(&mut log, |_| ());
+    assert!(read_all(&log, Offset::ZERO, 20_000) == kept);
+}
