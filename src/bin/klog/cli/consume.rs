@@ -14,7 +14,8 @@ pub const VERB: Verb = Verb {
            -X enable.auto.commit=false for none). When stdout is a pipe, the first records are handed over one by \
            one, so that `| head -2` commits two.\n\n\
            --order time waits for every partition that may have an older record; one that has nothing new is waited for \
-           no longer than a fifth of a second, unless there is an end (-e) up to which all are read.\n\n\
+           no longer than a fifth of a second, and a leader that is silent no longer than five seconds, unless there is an end \
+           (-e) up to which all are read.\n\n\
            Formats (-f), as in kcat:\n\
            %t topic  %p partition  %o offset  %k key  %v value (also %s)  %K %V their sizes (-1 for null; also %S)\n\
            %R value size as 4 bytes  %h headers n=v,…  %h{…} each header through a format (%k name, %v value)\n\
