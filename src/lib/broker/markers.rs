@@ -16,12 +16,14 @@ use crate::wire::error::ErrorCode;
 
 use super::flushes::Flushing;
 use super::groups::OFFSETS_TOPIC;
-use super::node::{INTERNAL_COMMIT_MS_MAX, Node};
+use super::node::Node;
 use super::partition::{Partition, Written};
 use super::to_wire;
 
 /// The first `transaction.version` in which each transaction has an epoch of its own (KIP-890).
 const EPOCH_RAISING_VERSION: i8 = 2;
+/// How long markers may take to be committed, in milliseconds.
+const COMMIT_MS_MAX: u64 = 30_000;
 
 /// One marker's way into one partition.
 enum Marked {
@@ -37,7 +39,7 @@ impl Node {
     /// Ends transactions in partitions that this node leads: writes a marker into each, and answers when they are committed. A marker that
     /// was written before is as good as a new one. Partitions led elsewhere are refused one by one.
     pub async fn write_txn_markers(self: &Arc<Self>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-        let deadline = self.clock.tick().plus_ms(INTERNAL_COMMIT_MS_MAX);
+        let deadline = self.clock.tick().plus_ms(COMMIT_MS_MAX);
         // All of them are in the logs before the first one is waited for: the replicas fetch them together.
         let mut begun = Vec::new();
         for marker in request.markers {

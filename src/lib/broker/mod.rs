@@ -45,7 +45,7 @@ pub use disk::{Disk, DiskState};
 pub use groups::GroupCoordinators;
 pub use login::FirstUser;
 pub use metadata::{Metadata, MetadataError, Seen};
-pub use node::{InternalError, Node};
+pub use node::Node;
 pub use partition::{Copying, Isolation, Look, Marks, Partition, PartitionReadError, ReadAsk, ReadGot, WriteError, Written};
 pub use partitions::{Partitions, PartitionsError, Table, Topic};
 pub use quorum::{ControlError, Members, QuorumHandle, Role};

@@ -2,21 +2,17 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bytes::Bytes;
-
 use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::controller::ClusterImage;
-use crate::log::{DataFolder, ValidBatch};
-use crate::replica::{Acks, Outcome};
-use crate::types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, Uuid};
-use crate::wire::records::{BatchView, RecordError, split_batches};
+use crate::log::DataFolder;
+use crate::types::{BrokerId, Clock, SystemClock, TopicPartition, Uuid};
 
 use super::disk::Disk;
 use super::flushes::Flushes;
 use super::groups::GroupCoordinators;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
-use super::partition::{Partition, PartitionReadError, WriteError};
+use super::partition::Partition;
 use super::partitions::{Partitions, PartitionsError, Wanted};
 use super::peers::Peers;
 use super::producer_ids::ProducerIds;
@@ -68,31 +64,6 @@ pub struct Node {
     /// What goes on beside its requests.
     pub tasks: Tasks,
     sessions: Mutex<FetchSessions>,
-}
-
-/// How much of a log is copied at a time when it is read again.
-const REPLAY_BYTES: usize = 1 << 20;
-/// How long a coordinator's records may take to be committed, in milliseconds.
-pub(super) const INTERNAL_COMMIT_MS_MAX: u64 = 30_000;
-
-/// Why records of the node's own were not committed.
-#[derive(Debug, thiserror::Error)]
-pub enum InternalError {
-    /// This node has no such partition.
-    #[error("{0} is not on this node")]
-    NoPartition(TopicPartition),
-    /// What was to be appended is no batch.
-    #[error(transparent)]
-    NotABatch(#[from] RecordError),
-    /// The partition did not take it.
-    #[error(transparent)]
-    Write(#[from] WriteError),
-    /// It could not be read.
-    #[error(transparent)]
-    Read(#[from] PartitionReadError),
-    /// It is written, but not committed; it may be later.
-    #[error("not committed: {0:?}")]
-    NotCommitted(Outcome),
 }
 
 /// How clients are to log in. It counts what the node was started with, so that nobody locks all others out while it runs.
@@ -178,38 +149,5 @@ impl Node {
     /// Asks the fetch sessions something.
     pub fn with_fetch_sessions<R>(&self, ask: impl FnOnce(&mut FetchSessions) -> R) -> R {
         ask(&mut self.sessions.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Appends one batch of the node's own making to a partition that it leads, and waits until it is committed. Returns the offset of its
-    /// first record. The batch is appended before the first wait, so calls that are made one after another are stored in that order.
-    pub async fn append_internal(&self, tp: &TopicPartition, batch: Vec<u8>) -> Result<Offset, InternalError> {
-        let partition = self.partition(tp).ok_or_else(|| InternalError::NoPartition(tp.clone()))?;
-        let batch = ValidBatch::trusted(Bytes::from(batch))?;
-        let (tick, now) = (self.clock.tick(), self.clock.wall());
-        let written = partition.append(&batch, Acks::All, tick, now)?;
-        if !written.committed {
-            match partition.committed(written.end(), written.epoch, tick, tick.plus_ms(INTERNAL_COMMIT_MS_MAX)).await {
-                Outcome::Committed => (),
-                outcome @ (Outcome::TooFewInSync | Outcome::TimedOut | Outcome::LeaderChanged) => {
-                    return Err(InternalError::NotCommitted(outcome));
-                }
-            }
-        }
-        Ok(written.appended.first)
-    }
-
-    /// Shows every committed batch of a partition to `visit`, from the log's start to the high watermark of this moment or later.
-    /// Blocks while the disk is read.
-    pub fn read_log(&self, tp: &TopicPartition, mut visit: impl FnMut(&BatchView<'_>)) -> Result<(), InternalError> {
-        let partition = self.partition(tp).ok_or_else(|| InternalError::NoPartition(tp.clone()))?;
-        let mut from = Offset::ZERO;
-        while let Some(bytes) = partition.read_copy(from, REPLAY_BYTES)? {
-            for batch in split_batches(&bytes) {
-                let batch = batch?;
-                visit(&batch);
-                from = Offset::new(batch.header().last_offset()).expect("a stored batch has an offset").next();
-            }
-        }
-        Ok(())
     }
 }
