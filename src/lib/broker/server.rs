@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::client::peer::Secret;
 use crate::config::Settings;
 use crate::log::FolderError;
-use crate::os::inherited_listener;
+use crate::os::{accept_unpaced, inherited_listener};
 use crate::raft::RaftError;
 use crate::types::BrokerId;
 
@@ -338,12 +338,18 @@ async fn bind(at: &str) -> Result<(TcpListener, SocketAddr), StartError> {
     };
     let listener = listener.map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
+    // Within a machine nothing is congested; on a network the operator's choice holds. A refusal costs speed alone.
+    if address.ip().to_canonical().is_loopback() {
+        let _ = accept_unpaced(&listener);
+    }
     Ok((listener, address))
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+
+    use nix::sys::socket::{getsockopt, sockopt::TcpCongestion};
 
     use super::*;
 
@@ -357,6 +363,15 @@ mod tests {
 
     /// How long anything may take on a machine that does other things too.
     const LONG: Duration = Duration::from_secs(60);
+
+    #[tokio::test]
+    async fn connections_within_the_machine_are_not_paced() {
+        let (listener, address) = bind("127.0.0.1:0").await.expect("listens");
+        let _client = std::net::TcpStream::connect(address).expect("connects");
+        let (accepted, _) = listener.accept().await.expect("accepts");
+        let algorithm = getsockopt(&accepted, TcpCongestion).expect("says which");
+        assert!(algorithm.as_encoded_bytes().starts_with(b"reno"), "{algorithm:?}");
+    }
 
     /// A node whose sessions end no more, say, looks well from outside.
     #[tokio::test(flavor = "multi_thread")]

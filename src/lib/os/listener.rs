@@ -1,11 +1,12 @@
-//! A listening socket that whoever started this process opened for it. Must never know what is listened for.
+//! Listening sockets: one that whoever started this process opened for it, and what its connections begin with.
+//! Must never know what is listened for.
 
 use std::io;
 use std::net::TcpListener;
-use std::os::fd::{FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{AsFd, FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sys::socket::{getsockopt, sockopt};
+use nix::sys::socket::{getsockopt, setsockopt, sockopt};
 
 /// Takes over the listening socket at that descriptor. It is the caller's to see that each number is given once, and only one that this
 /// process was started with for the purpose. An error where no socket listens there; the descriptor is left alone then.
@@ -31,6 +32,13 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     let listener = TcpListener::from(socket);
     listener.set_nonblocking(true)?;
     Ok(listener)
+}
+
+/// Has connections that come to this listener send without pacing: by Reno, which every kernel has and allows anybody. Where the system's
+/// choice is BBR, its timers are a third of what sending 1 MiB to this machine costs. A connection that began with BBR stays paced, so it is
+/// set here. An error where the system does not let programs choose.
+pub fn accept_unpaced(listener: &impl AsFd) -> io::Result<()> {
+    Ok(setsockopt(listener, sockopt::TcpCongestion, &"reno".into())?)
 }
 
 #[cfg(test)]
