@@ -16,7 +16,7 @@ use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::{Timer, Timers};
 use super::turn::{Appends, Then, Turn, UnderWay};
-use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, limits};
+use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs, limits};
 
 /// The groups of one coordinator, which is one partition of `__consumer_offsets`.
 ///
@@ -49,8 +49,8 @@ impl Groups {
         }
     }
 
-    /// Takes over one record of the log, oldest first, before the first step.
-    pub fn replay(&mut self, record: Record) {
+    /// Takes over one record of the log, oldest first, before the first step. `written` is the time of its batch.
+    pub fn replay(&mut self, record: Record, written: WallMs) {
         match record {
             Record::Group(id, Some(record)) => self.entry(id).restore(record),
             // It ended the classic life of a group that has another by now.
@@ -65,7 +65,7 @@ impl Groups {
             | Record::Target(ref id, _, None)
             | Record::Current(ref id, _, None) => {
                 if let Some(group) = self.groups.get_mut(id).filter(|group| group.consumers.is_some()) {
-                    group.replay_consumers(record);
+                    group.replay_consumers(record, written);
                 }
             }
             Record::Consumers(ref id, _)
@@ -74,7 +74,7 @@ impl Groups {
             | Record::Target(ref id, ..)
             | Record::Current(ref id, ..) => {
                 self.follows_cluster = true;
-                self.entry(id.clone()).replay_consumers(record);
+                self.entry(id.clone()).replay_consumers(record, written);
             }
         }
     }

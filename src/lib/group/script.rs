@@ -65,7 +65,7 @@ impl<'a> Words<'a> {
 /// What stands in the log.
 #[derive(Clone)]
 enum Logged {
-    Plain(Record),
+    Plain(Record, WallMs),
     InTransaction(i64, Record),
     End(EndTransaction),
 }
@@ -330,7 +330,7 @@ impl Stage {
         self.groups = Groups::new(self.rules.clone());
         for logged in self.log.clone() {
             match logged {
-                Logged::Plain(record) => self.groups.replay(record),
+                Logged::Plain(record, written) => self.groups.replay(record, written),
                 Logged::InTransaction(producer_id, record) => self.groups.replay_in_transaction(producer_id, record),
                 Logged::End(end) => self.groups.replay_end(end),
             }
@@ -390,7 +390,7 @@ impl Stage {
             match effect {
                 Effect::Append(id, records) => {
                     records.iter().for_each(|record| self.tell_record(record));
-                    self.waiting.push((id, records.into_iter().map(Logged::Plain).collect()));
+                    self.waiting.push((id, records.into_iter().map(|record| Logged::Plain(record, self.now.wall)).collect()));
                 }
                 Effect::AppendInTransaction(id, records) => {
                     let producer = self.within.expect("a commit in a transaction").producer_id;

@@ -170,7 +170,8 @@ fn replay(log: &Log, groups: &mut Groups) {
                 let record = record.expect("sound");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));
                 let value = record.value.map(Bytes::copy_from_slice);
-                groups.replay(Record::decode(&key, value.as_ref()).expect("sound").expect("of a kind that is known"));
+                let record = Record::decode(&key, value.as_ref()).expect("sound").expect("of a kind that is known");
+                groups.replay(record, WallMs(batch.header().max_timestamp));
             }
             at = Offset::new(batch.header().last_offset()).expect("stamped").next();
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::group::{EndTransaction, GroupRules, Groups, Record};
+use crate::types::WallMs;
 use crate::wire::records::{BatchView, ControlType};
 
 use super::super::coordinators::{OwnLog, each_record};
@@ -29,7 +30,7 @@ fn replay(groups: &mut Groups, batch: &BatchView<'_>) -> Option<()> {
         let Ok(Some(record)) = Record::decode(key, value) else { return };
         match attributes.is_transactional() {
             true => groups.replay_in_transaction(producer_id, record),
-            false => groups.replay(record),
+            false => groups.replay(record, WallMs(batch.header().max_timestamp)),
         }
     })
 }

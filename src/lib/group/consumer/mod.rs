@@ -26,7 +26,7 @@ use super::state::{Group, Phase};
 use super::subscription::Subscribed;
 use super::timers::Timer;
 use super::turn::{Then, Turn};
-use crate::types::{GroupId, Tick, TopicId, TopicName};
+use crate::types::{GroupId, Tick, TopicId, TopicName, WallMs};
 
 pub use assign::Assignor;
 pub use beat::{BadBeat, Beat, Beaten, Purpose};
@@ -256,7 +256,7 @@ impl Consumers {
     }
 
     /// Everything about these keys, as it is now.
-    fn written(&self, group: &GroupId, kept: &BTreeSet<Kept>, now: crate::types::WallMs) -> Vec<Record> {
+    fn written(&self, group: &GroupId, kept: &BTreeSet<Kept>, now: WallMs) -> Vec<Record> {
         let mut records = Vec::new();
         for kept in kept {
             match kept {
@@ -345,7 +345,7 @@ impl Group {
     }
 
     /// Takes over one record of the log.
-    pub(super) fn replay_consumers(&mut self, record: Record) {
+    pub(super) fn replay_consumers(&mut self, record: Record, written: WallMs) {
         let consumers = self.consumers.get_or_insert_default();
         self.is_written = true;
         let blank = |id: &MemberId| Consumer::new(id.clone(), ConsumerRecord::default());
@@ -354,6 +354,8 @@ impl Group {
             Record::Consumers(_, kept) => {
                 let kept = kept.unwrap_or_default();
                 (consumers.epoch, consumers.topics_hash) = (kept.epoch, kept.topics_hash);
+                // The last epoch of an empty group began when its last member left.
+                self.state_since = Some(written);
             }
             Record::Targets(_, kept) => consumers.assigned_epoch = kept.unwrap_or_default().epoch,
             Record::Consumer(_, id, Some(says)) => consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).says = *says,
@@ -393,7 +395,7 @@ impl Group {
             turn.timers.arm(&self.id, Timer::Assign, &mut consumers.assign_timer, turn.now.tick);
         }
         self.mirror(turn);
-        // Nobody wrote down since when a group is empty: its offsets are kept as if it were since now.
+        // Where the log has no epoch of it, its offsets are kept as if it were empty since now.
         self.state_since.get_or_insert(turn.now.wall);
     }
 
