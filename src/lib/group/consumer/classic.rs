@@ -95,13 +95,15 @@ impl Group {
 
     /// Its classic members as the coordinator takes them; none where one of them runs an assignor whose words only its like understands.
     fn as_consumers(&self, cluster: &ClusterView) -> Option<Vec<Consumer>> {
-        self.members.iter().map(|member| self.as_consumer(member, cluster)).collect()
+        // A rebalance that was broken off has dropped all assignments, while cooperative members read on in what they said they own.
+        let by_own_word = self.phase != Phase::Stable && self.members.iter().all(|member| member.assignment.is_empty());
+        self.members.iter().map(|member| self.as_consumer(member, by_own_word, cluster)).collect()
     }
 
-    fn as_consumer(&self, member: &Member, cluster: &ClusterView) -> Option<Consumer> {
+    fn as_consumer(&self, member: &Member, by_own_word: bool, cluster: &ClusterView) -> Option<Consumer> {
         let protocol = self.protocol.as_ref().or_else(|| member.protocols().first().map(|protocol| &protocol.name))?;
         let subscription = Subscription::decode(member.metadata(protocol)).ok()?;
-        let assigned = decode_assignment(member.assignment.clone()).ok()?;
+        let assigned = if by_own_word { subscription.owned.clone() } else { decode_assignment(member.assignment.clone()).ok()? };
         let classic = ClassicRecord { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols().to_vec() };
         let says = ConsumerRecord {
             instance: member.instance.clone(),
