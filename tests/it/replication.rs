@@ -498,6 +498,28 @@ async fn a_topic_made_anew_has_no_offsets_of_the_one_before() {
     nodes.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offset_that_is_replicated_late_counts_from_then_on() {
+    let nodes = Nodes::start(3, &[&PATIENT[..], &COORDINATOR, &["offsets.commit.timeout.ms=100"]].concat()).await;
+    create(&nodes, TOPIC, &[]).await;
+    let leading = find_coordinator(&nodes).await;
+    let comes_to = async |offset| {
+        let deadline = Instant::now() + LONG;
+        while committed_offset(&nodes, leading).await != Some(offset) {
+            assert!(Instant::now() < deadline, "not at {offset} in time");
+        }
+    };
+    comes_to(-1).await;
+    isr_is(&nodes, "__consumer_offsets", &[1, 2, 3]).await;
+    let cut_off = bystander(&nodes, leading).await;
+    block(&nodes, cut_off, &[leading]);
+    assert_eq!(try_to_commit(&nodes, leading, 7).await, ErrorCode::CoordinatorNotAvailable);
+    assert_eq!(committed_offset(&nodes, leading).await, Some(-1));
+    block(&nodes, cut_off, &[]);
+    comes_to(7).await;
+    nodes.stop_all().await;
+}
+
 /// The node that coordinates the group, once there is one.
 async fn find_coordinator(nodes: &Nodes) -> i32 {
     let request = k10::FindCoordinatorRequest { key: "g".into(), ..Default::default() };
@@ -512,12 +534,16 @@ async fn find_coordinator(nodes: &Nodes) -> i32 {
 }
 
 async fn commit_offset(nodes: &Nodes, number: i32, committed_offset: i64) {
+    assert_eq!(try_to_commit(nodes, number, committed_offset).await, ErrorCode::None);
+}
+
+async fn try_to_commit(nodes: &Nodes, number: i32, committed_offset: i64) -> ErrorCode {
     let partition = k08::RequestPartition { partition_index: 0, committed_offset, ..Default::default() };
     let topic = k08::RequestTopic { name: TOPIC.into(), partitions: vec![partition], ..Default::default() };
     let request =
         k08::OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics: vec![topic], ..Default::default() };
     let answer = nodes.ask(number, 8, &request).await;
-    assert_eq!(answer.topics[0].partitions[0].error_code, 0);
+    answer.topics[0].partitions[0].error_code.into()
 }
 
 /// What the group has committed, where that node answers; −1 for nothing.

@@ -160,6 +160,8 @@ pub enum Event {
     ExpireOffsets,
     /// This append and all before it are committed.
     Committed(AppendId),
+    /// This append stands in the log and was not committed in time. [`Event::Committed`] follows, if it comes to that under this coordinator.
+    Late(AppendId),
     /// This append did not happen.
     Refused(AppendId, AppendFailure),
 }

@@ -151,6 +151,7 @@ impl Groups {
                     self.settle(now, done, out);
                 }
             }
+            Event::Late(append) => self.late(now, append, out),
             Event::Refused(append, why) => {
                 if let Some(lost) = self.appends.take(append) {
                     self.give_up(now, lost, why, out);
@@ -447,6 +448,19 @@ impl Groups {
         if !group.offsets.is_empty() {
             let reborn = Group { offsets: group.offsets, is_written: true, ..Group::new(id.clone()) };
             self.groups.insert(id.clone(), reborn);
+        }
+    }
+
+    /// Who waits is told that it failed. Offsets and the ends of groups stay under way: nothing writes them again, and the next coordinator would
+    /// find in the log what this one took for undone.
+    fn late(&mut self, now: Now, append: AppendId, out: &mut Vec<Effect>) {
+        let Some(late) = self.appends.get_mut(append) else { return };
+        let is_of_dead = |record: &Record| self.groups.get(record.group()).is_some_and(|group| group.phase == Phase::Dead);
+        let stays =
+            late.producer_id.is_none() && late.records.iter().all(|record| matches!(record, Record::Offset(..)) || is_of_dead(record));
+        let lost = if stays { Some(late.take_waiting()) } else { self.appends.take(append) };
+        if let Some(lost) = lost {
+            self.give_up(now, lost, AppendFailure::NotReplicated, out);
         }
     }
 

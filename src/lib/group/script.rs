@@ -16,6 +16,7 @@
 //! delete A GROUP · forget A GROUP TOPIC:PARTITION … · gone TOPIC · expire
 //! wait MS                                       time passes; every deadline on the way rings
 //! hold · release · refuse [storage|leader|replicas|large]   appends wait; happen; do not happen
+//! late                                          appends that wait have done so for too long, and wait on
 //! members GROUP                                 a group to which the coordinator assigns
 //! describe GROUP · list · offsets GROUP · restart · deadline
 //! ```
@@ -208,6 +209,7 @@ impl Stage {
                 self.holds = false;
                 self.settle();
             }
+            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append))),
             "refuse" => {
                 let why = match words.at(1) {
                     "leader" => AppendFailure::NotLeader,

@@ -57,7 +57,7 @@ impl Turn<'_> {
 
     /// Answers a request when that append is settled: nobody is to be told what may yet be lost.
     pub(super) fn reply_after(&mut self, append: Option<AppendId>, ticket: Ticket, reply: Reply) {
-        match append.and_then(|id| self.appends.under_way.iter_mut().find(|append| append.id == id)) {
+        match append.and_then(|id| self.appends.get_mut(id)) {
             Some(append) => append.after.push((ticket, reply)),
             None => self.reply(ticket, reply),
         }
@@ -91,6 +91,14 @@ pub(super) struct UnderWay {
     pub(super) after: Vec<(Ticket, Reply)>,
 }
 
+impl UnderWay {
+    /// Takes all that waits for it away, as an append without records.
+    pub(super) fn take_waiting(&mut self) -> UnderWay {
+        let (then, after) = (std::mem::replace(&mut self.then, Then::Nothing), std::mem::take(&mut self.after));
+        UnderWay { records: Vec::new(), then, after, ..*self }
+    }
+}
+
 /// The appends under way, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Appends {
@@ -120,6 +128,11 @@ impl Appends {
     pub(super) fn pop_committed(&mut self, committed: AppendId) -> Option<UnderWay> {
         let covered = self.under_way.front().is_some_and(|append| append.id <= committed);
         if covered { self.under_way.pop_front() } else { None }
+    }
+
+    /// One that is under way.
+    pub(super) fn get_mut(&mut self, id: AppendId) -> Option<&mut UnderWay> {
+        self.under_way.iter_mut().find(|append| append.id == id)
     }
 
     /// Takes one append out that did not happen.

@@ -227,7 +227,8 @@ pub fn appended(run: &mut Run, call: u64, outcome: Outcome, tick: Tick, around: 
     let Some(id) = run.coordinator.as_mut().and_then(|coordinator| coordinator.appends.remove(&call)) else { return };
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
-        Outcome::TooFewInSync | Outcome::TimedOut => Event::Refused(id, AppendFailure::NotReplicated),
+        // The next append that is committed settles it.
+        Outcome::TooFewInSync | Outcome::TimedOut => Event::Late(id),
         Outcome::LeaderChanged => Event::Refused(id, AppendFailure::NotLeader),
     };
     step(run, event, tick, around);

@@ -15,7 +15,7 @@ use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, BatchView, Pr
 use super::super::node::Node;
 use super::super::partition::{Partition, WriteError, Written};
 
-/// How long a new leader's coordinator waits before it looks again whether its log is committed, in milliseconds.
+/// How long a coordinator waits before it looks again whether its log is committed, in milliseconds.
 const SETTLE_MS: u64 = 100;
 /// How much is read at a time, in bytes.
 const READ_BYTES: usize = 1 << 20;
@@ -141,6 +141,14 @@ impl OwnLog {
             Outcome::TooFewInSync | Outcome::TimedOut => Err(NotStored::NotReplicated),
             Outcome::LeaderChanged => Err(NotStored::NotLeader),
         }
+    }
+
+    /// Waits until all below `end` is committed, however long that takes. Returns whether the leadership lasts that long.
+    pub async fn committed_at_last(&self, end: Offset) -> bool {
+        while self.partition.high_watermark() < end && self.is_lasting() {
+            tokio::time::sleep(Duration::from_millis(SETTLE_MS)).await;
+        }
+        self.is_lasting()
     }
 }
 

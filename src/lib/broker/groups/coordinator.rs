@@ -160,8 +160,13 @@ impl Coordinator<OfGroups> {
     }
 
     async fn finish(self: Arc<Self>, node: Arc<Node>, id: AppendId, written: Written) {
+        let end = written.end();
         let event = match self.log.committed(&node, written).await {
             Ok(()) => Event::Committed(id),
+            Err(NotStored::NotReplicated) => {
+                self.drive(&node, Event::Late(id));
+                if self.log.committed_at_last(end).await { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) }
+            }
             Err(why) => Event::Refused(id, not_stored(why)),
         };
         self.drive(&node, event);
