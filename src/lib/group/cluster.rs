@@ -77,6 +77,17 @@ impl ClusterView {
         self.topics.keys()
     }
 
+    /// The topics whose names were not there before.
+    pub(super) fn names_since(&self, before: &ClusterView) -> Vec<TopicName> {
+        // Both are in order.
+        let mut known = before.names().peekable();
+        let is_new = |name: &&TopicName| {
+            while known.next_if(|known| known < name).is_some() {}
+            known.next_if_eq(name).is_none()
+        };
+        self.names().filter(is_new).cloned().collect()
+    }
+
     /// The partition of that number, if there is one.
     pub(super) fn slot(&self, name: &str, partition: PartitionIndex) -> Option<Slot> {
         let (id, count) = self.topic(name)?;

@@ -158,7 +158,7 @@ impl Group {
         let mut answers = Vec::with_capacity(which.len());
         let mut records = Vec::new();
         for at in which {
-            if self.subscribed.protects(at.topic.as_str()) {
+            if self.protects(at.topic.as_str()) {
                 answers.push(Err(GroupError::SubscribedToTopic));
                 continue;
             }
@@ -209,6 +209,11 @@ impl Group {
         records
     }
 
+    /// Whether the offsets in that topic are in use.
+    fn protects(&self, topic: &str) -> bool {
+        self.consumers.as_ref().map_or_else(|| self.subscribed.protects(topic), |consumers| consumers.reads(topic))
+    }
+
     fn is_past(&self, topic: &TopicName, committed: &Committed, now: WallMs, retention_ms: u64) -> bool {
         let counts_from = match (&self.protocol_type, self.phase) {
             // A group that only holds offsets: each by itself.
@@ -216,7 +221,7 @@ impl Group {
             // Nobody reads any more: all together, from when the last member left, but for what was committed from outside since.
             (Some(_), Phase::Empty) => committed.committed_at.max(self.state_since.unwrap_or_default()),
             // Members read, but not this topic.
-            (Some(_), Phase::Stable) if self.is_of_consumers() && !self.subscribed.protects(topic.as_str()) => committed.committed_at,
+            (Some(_), Phase::Stable) if self.is_of_consumers() && !self.protects(topic.as_str()) => committed.committed_at,
             (Some(_), Phase::Preparing { .. } | Phase::Completing | Phase::Stable | Phase::Dead) => return false,
         };
         committed.expires_at.unwrap_or_else(|| after(counts_from, retention_ms)) <= now

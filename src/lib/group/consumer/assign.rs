@@ -2,6 +2,7 @@
 //! who holds what just now.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use super::super::cluster::Slot;
 use crate::types::{PartitionIndex, TopicId};
@@ -43,8 +44,8 @@ impl Assignor {
 pub(super) struct Wants<'a> {
     /// Its place among the others: its static name, or else its id.
     pub(super) name: &'a str,
-    /// The existing topics that it reads.
-    pub(super) topics: BTreeSet<TopicId>,
+    /// The existing topics that it reads; shared by those that read the same.
+    pub(super) topics: Rc<BTreeSet<TopicId>>,
     /// What it was meant to have until now.
     pub(super) has: &'a BTreeSet<Slot>,
 }
@@ -179,7 +180,7 @@ mod tests {
         let wants: Vec<Wants<'_>> = members
             .iter()
             .enumerate()
-            .map(|(n, (reads, _))| Wants { name: &names[n], topics: reads.iter().map(|t| topic(*t)).collect(), has: &has[n] })
+            .map(|(n, (reads, _))| Wants { name: &names[n], topics: Rc::new(reads.iter().map(|t| topic(*t)).collect()), has: &has[n] })
             .collect();
         let topics = topics.iter().map(|(t, count)| (topic(*t), *count)).collect();
         let expected: Vec<BTreeSet<Slot>> = expected.iter().map(|slots| slots.iter().map(slot).collect()).collect();
@@ -233,7 +234,7 @@ mod tests {
                 let names: Vec<String> = (0..reads.len()).map(|n| n.to_string()).collect();
                 let wants: Vec<Wants<'_>> = reads.iter().enumerate().map(|(n, reads)| Wants {
                     name: &names[n],
-                    topics: reads.iter().map(|t| topic(*t)).filter(|t| sizes.contains_key(t)).collect(),
+                    topics: Rc::new(reads.iter().map(|t| topic(*t)).filter(|t| sizes.contains_key(t)).collect()),
                     has: &has[n],
                 }).collect();
                 let shares = assignor.assign(&sizes, &wants);

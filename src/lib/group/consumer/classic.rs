@@ -12,6 +12,7 @@ use super::super::join::refuse;
 use super::super::members::{Member, Members};
 use super::super::record::Record;
 use super::super::state::{CONSUMER, Group, Phase};
+use super::super::subscription::Subscribed;
 use super::super::timers::Timer;
 use super::super::turn::{Then, Turn};
 use super::assign::Assignor;
@@ -89,7 +90,7 @@ impl Group {
         self.promised.clear();
         self.unsynced.clear();
         (self.join_timer, self.sync_timer) = (None, None);
-        self.subscribed = super::Subscribed::default();
+        self.subscribed = Subscribed::default();
         self.consumers = consumers;
     }
 

@@ -17,13 +17,13 @@ mod record;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use super::cluster::{ClusterView, Slot};
 use super::event::{AppendId, CommitOffsets, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Ticket};
 use super::record::Record;
 use super::state::{Group, Phase};
-use super::subscription::Subscribed;
 use super::timers::Timer;
 use super::turn::{Then, Turn};
 use crate::types::{GroupId, Tick, TopicId, TopicName, WallMs};
@@ -107,6 +107,11 @@ impl Consumers {
     /// How many are in it.
     pub(super) fn count(&self) -> usize {
         self.members.len()
+    }
+
+    /// Whether a member is subscribed to that topic.
+    pub(super) fn reads(&self, topic: &str) -> bool {
+        self.subscriptions.contains(topic)
     }
 
     /// Its state, by its public name.
@@ -218,11 +223,19 @@ impl Consumers {
         turn.timers.disarm(group, Timer::Assign, &mut self.assign_timer);
         let assignor = self.assignor(&turn.rules.assignors);
         let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().into_iter().filter_map(|name| turn.cluster.topic(name)).collect();
+        // Hundreds of members may say the same of thousands of topics.
+        let mut resolved = BTreeMap::new();
         let wants = self.members.values().map(|member| {
-            let reads = self.subscriptions.of(&member.says, |topic| member.sees(topic, turn.cluster));
+            let says = &member.says;
+            // Under access rules a pattern shows each member other topics.
+            let seen_by = (says.pattern.is_some() && turn.cluster.rights.is_some()).then_some(&member.id);
+            let reads = resolved.entry((seen_by, &says.pattern, &says.topics)).or_insert_with(|| {
+                let names = self.subscriptions.of(says, |topic| member.sees(topic, turn.cluster));
+                Rc::new(names.filter_map(|name| Some(turn.cluster.topic(name)?.0)).collect())
+            });
             Wants {
-                name: member.says.instance.as_ref().map_or(member.id.as_str(), InstanceId::as_str),
-                topics: reads.filter_map(|name| Some(turn.cluster.topic(name)?.0)).collect(),
+                name: says.instance.as_ref().map_or(member.id.as_str(), InstanceId::as_str),
+                topics: Rc::clone(reads),
                 has: &member.target,
             }
         });
@@ -336,7 +349,6 @@ impl Group {
     fn mirror(&mut self, turn: &Turn<'_>) {
         let Some(consumers) = &self.consumers else { return };
         self.protocol_type = Some("consumer".into());
-        self.subscribed = Subscribed::Topics(consumers.subscriptions.all().into_iter().map(str::to_owned).collect());
         let phase = if consumers.is_empty() { Phase::Empty } else { Phase::Stable };
         if self.phase != phase {
             self.phase = phase;
@@ -399,10 +411,10 @@ impl Group {
         self.state_since.get_or_insert(turn.now.wall);
     }
 
-    /// Topics may have come, gone or grown, and members may see others than before.
-    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, rights_changed: bool) {
+    /// Topics may have come (`new`), gone or grown, and members may see others than before.
+    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, new: &[TopicName], rights_changed: bool) {
         let Some(consumers) = self.consumers.as_mut().filter(|consumers| !consumers.is_empty()) else { return };
-        consumers.subscriptions.refresh(turn.cluster);
+        consumers.subscriptions.refresh(turn.cluster, new);
         let sees_others = rights_changed && consumers.subscriptions.has_patterns();
         if !sees_others && consumers.subscriptions.hash(turn.cluster) == consumers.topics_hash {
             return;

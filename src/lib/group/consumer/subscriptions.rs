@@ -9,6 +9,7 @@ use super::super::cluster::ClusterView;
 use super::super::event::GroupError;
 use super::pattern::compile;
 use super::record::ConsumerRecord;
+use crate::types::TopicName;
 
 /// Memory that one compiled pattern may take, in bytes.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -32,11 +33,12 @@ struct Pattern {
 }
 
 impl Pattern {
-    fn look(&mut self, text: &str, cluster: &ClusterView) {
+    /// Adds those of these topics that it matches.
+    fn look<'a>(&mut self, text: &str, names: impl Iterator<Item = &'a TopicName>) {
         // One that was written down by somebody who takes more than we do matches nothing.
         let made = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX).ok() } else { None };
         let Some(regex) = self.regex.as_ref().or(made.as_ref()) else { return };
-        self.topics = cluster.names().filter(|name| regex.is_match(name.as_str())).map(ToString::to_string).collect();
+        self.topics.extend(names.filter(|name| regex.is_match(name.as_str())).map(ToString::to_string));
     }
 }
 
@@ -57,7 +59,7 @@ impl Subscriptions {
         let Some(text) = &says.pattern else { return };
         let pattern = self.patterns.entry(text.clone()).or_insert_with(|| {
             let mut pattern = Pattern { members_count: 0, regex: compile(text, KEPT_BYTES_MAX).ok(), topics: BTreeSet::new() };
-            pattern.look(text, cluster);
+            pattern.look(text, cluster.names());
             pattern
         });
         pattern.members_count += 1;
@@ -85,9 +87,12 @@ impl Subscriptions {
         !self.patterns.is_empty()
     }
 
-    /// Looks anew which topics the patterns match.
-    pub(super) fn refresh(&mut self, cluster: &ClusterView) {
-        self.patterns.iter_mut().for_each(|(text, pattern)| pattern.look(text, cluster));
+    /// Has the patterns follow the cluster, in which these topics are new.
+    pub(super) fn refresh(&mut self, cluster: &ClusterView, new: &[TopicName]) {
+        for (text, pattern) in &mut self.patterns {
+            pattern.topics.retain(|topic| cluster.topic(topic).is_some());
+            pattern.look(text, new.iter());
+        }
     }
 
     /// The topics that a member reads, whether they exist or not: those that it names, and of those that its pattern matches what it `sees`.
@@ -100,6 +105,11 @@ impl Subscriptions {
     pub(super) fn wants(&self, says: &ConsumerRecord, topic: &str) -> bool {
         let matches = |text: &String| self.patterns.get(text).is_some_and(|pattern| pattern.topics.contains(topic));
         says.topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok() || says.pattern.as_ref().is_some_and(matches)
+    }
+
+    /// Whether anybody reads that topic.
+    pub(super) fn contains(&self, topic: &str) -> bool {
+        self.names.contains_key(topic) || self.patterns.values().any(|pattern| pattern.topics.contains(topic))
     }
 
     /// All topics that anybody reads.
@@ -125,7 +135,7 @@ impl Subscriptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{TopicName, Uuid};
+    use crate::types::Uuid;
 
     /// Else a few bytes of each member would have a coordinator hold a megabyte.
     #[test]
@@ -151,7 +161,7 @@ mod tests {
         assert!(subscriptions.patterns[small].regex.is_some());
         assert!(subscriptions.patterns[large].regex.is_none());
         cluster.add_topic(TopicName::new("t-1").expect("a name"), Uuid::from_random([1; 16]), 1);
-        subscriptions.refresh(&cluster);
+        subscriptions.refresh(&cluster, &cluster.names_since(&ClusterView::default()));
         for pattern in [small, large] {
             assert!(subscriptions.patterns[pattern].topics.contains("t-1"), "{pattern}");
         }
