@@ -20,8 +20,9 @@ pub(super) struct View {
 impl View {
     /// The cluster as it is now: the same value as before where nothing has changed that groups care for.
     pub(super) fn of(&self, node: &Node) -> Arc<ClusterView> {
-        let image = node.image();
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        // Under the lock: who waited for it must not bring an older one back.
+        let image = node.image();
         if !Arc::ptr_eq(&newest.0, &image) {
             let settings = node.settings();
             let rules = |own: &Settings| {
