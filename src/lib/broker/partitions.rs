@@ -260,10 +260,7 @@ impl Partitions {
         let changed = self.change_seen(&mut seen, wanted);
         let old = self.table();
         self.end_earlier_lives(&changed, &old);
-        let (opened, outcome) = match self.notes.make_way(changed.iter().map(|changed| &changed.topic.name), &old) {
-            Ok(()) => self.open_missing(&changed, &old, &seen, wanted.clock, noted),
-            Err(error) => (Opened::new(), Err(error.into())),
-        };
+        let (opened, outcome) = self.open_missing(&changed, &old, &seen, wanted.clock, noted);
         seen.is_behind = outcome.is_err();
         let gone = self.change_table(&mut seen, wanted, &changed, &opened, &old);
         let (table, tick) = (self.table(), wanted.clock.tick());
@@ -417,6 +414,13 @@ impl Partitions {
                 let config = shared.get_or_insert_with(|| seen.log_config(topic));
                 missing.push((topic, index, partition, Arc::clone(config)));
             }
+        }
+        // Notes may be on their way to the disk, which a change of leaders must not wait for.
+        if missing.is_empty() {
+            return (Opened::new(), Ok(()));
+        }
+        if let Err(error) = self.notes.make_way(missing.iter().map(|(topic, ..)| &topic.name), old) {
+            return (Opened::new(), Err(error.into()));
         }
         let workers = std::thread::available_parallelism().map_or(1, usize::from).min(missing.len());
         let (next, opened) = (AtomicUsize::new(0), Mutex::new(Opened::new()));
