@@ -59,7 +59,7 @@ pub(super) struct Group {
     pub(super) sync_timer: Option<Tick>,
     pub(super) offsets: Offsets,
     /// Set for a group to which the coordinator assigns: then it says who is a member, and what is above only whether there is any
-    /// (`phase` is empty or stable) and what is read (`subscribed`).
+    /// (`phase` is empty or stable).
     pub(super) consumers: Option<Box<Consumers>>,
     /// Whether the log may hold a record of it.
     pub(super) is_written: bool,

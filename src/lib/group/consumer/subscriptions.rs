@@ -91,7 +91,9 @@ impl Subscriptions {
     pub(super) fn refresh(&mut self, cluster: &ClusterView, new: &[TopicName]) {
         for (text, pattern) in &mut self.patterns {
             pattern.topics.retain(|topic| cluster.topic(topic).is_some());
-            pattern.look(text, new.iter());
+            if !new.is_empty() {
+                pattern.look(text, new.iter());
+            }
         }
     }
 
