@@ -445,7 +445,7 @@ impl Groups {
     fn forget(&mut self, id: &GroupId) {
         let Some(group) = self.groups.remove(id) else { return };
         self.timers.forget(id);
-        // An offset that was on its way when the group died came after its end, as the log sees it.
+        // An offset of which the log has no tombstone outlives the record of its group.
         if !group.offsets.is_empty() {
             let reborn = Group { offsets: group.offsets, is_written: true, ..Group::new(id.clone()) };
             self.groups.insert(id.clone(), reborn);

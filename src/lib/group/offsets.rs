@@ -148,7 +148,7 @@ impl Group {
     /// Forgets some offsets, unless members are reading those topics.
     pub(super) fn delete_offsets(&mut self, turn: &mut Turn<'_>, ticket: Ticket, which: Vec<TopicPartition>) {
         let refused = match self.phase {
-            Phase::Dead => Some(GroupError::GroupNotFound),
+            Phase::Dead => Some(GroupError::Dead),
             Phase::Preparing { .. } | Phase::Completing | Phase::Stable if !self.is_of_consumers() => Some(GroupError::NonEmptyGroup),
             Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => None,
         };
@@ -157,13 +157,14 @@ impl Group {
         }
         let mut answers = Vec::with_capacity(which.len());
         let mut records = Vec::new();
+        let under_way: BTreeSet<_> = turn.appends.partitions(&self.id).collect();
         for at in which {
             if self.protects(at.topic.as_str()) {
                 answers.push(Err(GroupError::SubscribedToTopic));
                 continue;
             }
             answers.push(Ok(()));
-            if self.offsets.get(&at.topic, at.partition).is_some() || self.offsets.staged.touches(&at) {
+            if self.offsets.get(&at.topic, at.partition).is_some() || self.offsets.staged.touches(&at) || under_way.contains(&at) {
                 records.push(Record::Offset(self.id.clone(), at, None));
             }
         }
@@ -179,13 +180,14 @@ impl Group {
         let refused = match self.phase {
             Phase::Empty => None,
             Phase::Preparing { .. } | Phase::Completing | Phase::Stable => Some(GroupError::NonEmptyGroup),
-            Phase::Dead => Some(GroupError::GroupNotFound),
+            Phase::Dead => Some(GroupError::Dead),
         };
         if let Some(error) = refused {
             return turn.reply(ticket, Reply::Delete(Err(error)));
         }
-        let partitions = self.offsets.partitions().into_iter();
-        let mut records: Vec<Record> = partitions.map(|at| Record::Offset(self.id.clone(), at, None)).collect();
+        let mut partitions = self.offsets.partitions();
+        partitions.extend(turn.appends.partitions(&self.id).cloned());
+        let mut records: Vec<Record> = partitions.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         records.extend(self.die());
         turn.append(records, Then::Reply(ticket, Reply::Delete(Ok(()))));
     }

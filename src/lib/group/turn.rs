@@ -10,7 +10,7 @@ use super::members::Member;
 use super::offsets::Committed;
 use super::record::Record;
 use super::timers::Timers;
-use crate::types::{GroupId, PartitionIndex, TopicName};
+use crate::types::{GroupId, PartitionIndex, TopicName, TopicPartition};
 
 /// What the rules of a group see of the world during one step.
 pub(super) struct Turn<'a> {
@@ -148,6 +148,14 @@ impl Appends {
             _ => None,
         });
         newest.and_then(Option::as_ref)
+    }
+
+    /// The partitions for which offsets of the group are under way.
+    pub(super) fn partitions(&self, group: &GroupId) -> impl Iterator<Item = &TopicPartition> {
+        self.under_way.iter().flat_map(|append| &append.records).filter_map(move |record| match record {
+            Record::Offset(id, at, Some(_)) if id == group => Some(at),
+            _ => None,
+        })
     }
 
     /// Whether records of that group are under way.
