@@ -35,8 +35,8 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
 }
 
 /// Has connections that come to this listener send without pacing: by Reno, which every kernel has and allows anybody. Where the system's
-/// choice is BBR, its timers are a third of what sending 1 MiB to this machine costs. A connection that began with BBR stays paced, so it is
-/// set here. An error where the system does not let programs choose.
+/// choice is BBR, that saves a third of the CPU for answers of 1 MiB to this machine. Set on connections that had begun with BBR, it made them
+/// slower. An error where the system does not let programs choose.
 pub fn accept_unpaced(listener: &impl AsFd) -> io::Result<()> {
     Ok(setsockopt(listener, sockopt::TcpCongestion, &"reno".into())?)
 }
