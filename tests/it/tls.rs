@@ -160,3 +160,12 @@ fn a_certificate_says_who_a_client_is() {
         said(&command.timeout(LONG).output().unwrap(), told);
     }
 }
+
+/// Else everybody would be let in, by a node that was told to let nobody in without a certificate.
+#[test]
+fn certificates_of_clients_cannot_be_asked_for_without_tls() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["serve", "--listen", "127.0.0.1:0", "--set", "ssl.client.auth=required", "--data"]).arg(folder.path());
+    said(&command.timeout(LONG).output().unwrap(), "set ssl.keystore.location");
+}

@@ -49,7 +49,12 @@ pub fn security_protocol(settings: &Settings) -> &'static str {
 impl Tls {
     /// What the node was started with; `None` where its clients speak no TLS.
     pub fn read(settings: &Settings) -> io::Result<Option<Tls>> {
-        let Some(own) = set(settings, OWN) else { return Ok(None) };
+        let Some(own) = set(settings, OWN) else {
+            return match set(settings, CLIENTS) {
+                None | Some("none") => Ok(None),
+                Some(_) => Err(bad(format!("without TLS no client shows a certificate; set {OWN} too"), CLIENTS)),
+            };
+        };
         for name in ["ssl.keystore.type", "ssl.truststore.type"] {
             if set(settings, name).is_some_and(|kind| !kind.eq_ignore_ascii_case(PEM)) {
                 return Err(bad("klog reads PEM alone; `openssl pkcs12 -nodes` makes it of other files", name));
