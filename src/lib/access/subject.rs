@@ -10,7 +10,7 @@
 
 use std::fmt::Write as _;
 
-use regex::{Captures, Regex};
+use regex::Regex;
 
 const SEQUENCE: u8 = 0x30;
 const VERSION: u8 = 0xa0;
@@ -171,7 +171,8 @@ impl SubjectRules {
             SubjectRule::Default => Some(subject.to_owned()),
             SubjectRule::Replace(pattern, replacement, case) => {
                 let found = pattern.captures(subject)?;
-                let made = filled(replacement, &found);
+                let mut made = String::new();
+                found.expand(replacement, &mut made);
                 Some(match case {
                     Some('L') => made.to_lowercase(),
                     Some(_) => made.to_uppercase(),
@@ -188,7 +189,8 @@ fn replacing(text: &str) -> Option<(SubjectRule, &str)> {
     let (replacement, rest) = until_slash(rest)?;
     let case = rest.chars().next().filter(|case| matches!(case, 'L' | 'U'));
     let pattern = Regex::new(&format!("^(?:{pattern})$")).ok()?;
-    Some((SubjectRule::Replace(pattern, replacement.to_owned(), case), rest.get(case.map_or(0, char::len_utf8)..)?))
+    let replacement = replacement_of(replacement, &pattern)?;
+    Some((SubjectRule::Replace(pattern, replacement, case), rest.get(case.map_or(0, char::len_utf8)..)?))
 }
 
 /// The text before the next slash that no backslash protects, and what follows it.
@@ -202,16 +204,35 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((text.get(..end)?, text.get(end + 1..)?))
 }
 
-/// A replacement with what `$1` to `$9` stand for.
-fn filled(replacement: &str, found: &Captures<'_>) -> String {
-    let mut parts = replacement.split('$');
-    let mut made = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let group = part.chars().next().and_then(|digit| digit.to_digit(10));
-        made.push_str(group.and_then(|group| found.get(group as usize)).map_or("", |group| group.as_str()));
-        made.push_str(part.get(usize::from(group.is_some())..).unwrap_or_default());
+/// A replacement as Java writes it (`Matcher.appendReplacement`), as [`Regex`] does; `None` where a `$` names no group. A number that no group
+/// has stands for itself, as in Kafka's `SslPrincipalMapper`.
+fn replacement_of(java: &str, pattern: &Regex) -> Option<String> {
+    let (mut made, mut letters) = (String::new(), java.chars());
+    while let Some(letter) = letters.next() {
+        let rest = letters.as_str();
+        let group = match letter {
+            '$' if rest.starts_with('{') => {
+                let (name, behind) = rest.get(1..)?.split_once('}')?;
+                Some((pattern.capture_names().position(|known| known == Some(name))?, behind))
+            }
+            '$' => {
+                let digits_len = Some(rest.bytes().take_while(u8::is_ascii_digit).count()).filter(|len| 0 < *len)?;
+                // As many digits as make the number of a group.
+                let mut numbers = (1..=digits_len).rev().filter_map(|len| Some((rest.get(..len)?.parse().ok()?, rest.get(len..)?)));
+                numbers.find(|(number, _)| *number < pattern.captures_len())
+            }
+            _ => None,
+        };
+        match (group, if letter == '\\' { letters.next()? } else { letter }) {
+            (Some((number, behind)), _) => {
+                made.extend(["${", &number.to_string(), "}"]);
+                letters = behind.chars();
+            }
+            (None, '$') => made.push_str("$$"),
+            (None, letter) => made.push(letter),
+        }
     }
-    made
+    Some(made)
 }
 
 #[cfg(test)]
@@ -256,7 +277,11 @@ mod tests {
         check("RULE:CN=(.*)/$1/U", "CN=x", Some("X"));
         check("RULE:CN=(.*)/$1/", "O=x", None);
         check("DEFAULT", "CN=a/b", Some("CN=a/b"));
-        for wrong in ["CN=x", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
+        check("RULE:CN=(?<user>[^,]+).*/${user}/", "CN=ann,O=x", Some("ann"));
+        check(r"RULE:CN=(.*),O=(.*)/$1\/$2\$/", "CN=a,O=b", Some("a/b$"));
+        check("RULE:CN=(.*)/$10_$1x$2/", "CN=a", Some("a0_ax$2"));
+        check("RULE:(.)(.)(.)(.)(.)(.)(.)(.)(.)(.)/$10/", "CN=abcdefg", Some("g"));
+        for wrong in ["RULE:(a)/${user}/", "RULE:(a)/$/", "CN=x", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
             assert!(SubjectRules::read(wrong).is_err(), "{wrong}");
         }
     }
