@@ -22,7 +22,7 @@ pub fn refusal(refusal: &Refusal) -> ErrorCode {
         Refusal::UnknownTopic { .. } | Refusal::UnknownPartition { .. } => ErrorCode::UnknownTopicOrPartition,
         Refusal::UnknownTopicId { .. } => ErrorCode::UnknownTopicId,
         Refusal::PartitionsNotPositive | Refusal::NoIncrease { .. } => ErrorCode::InvalidPartitions,
-        Refusal::TooManyPartitions { .. } => ErrorCode::PolicyViolation,
+        Refusal::TooManyPartitions { .. } | Refusal::TooManyMatches => ErrorCode::PolicyViolation,
         Refusal::ReplicationNotPositive | Refusal::TooFewNodes { .. } | Refusal::ReplicationChanges { .. } => {
             ErrorCode::InvalidReplicationFactor
         }

@@ -6,7 +6,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::access::{Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas};
+use crate::types::limits::ACLS_REPEATED_MAX;
 
+use super::command::Refusal;
 use super::image::ClusterImage;
 use super::record::Record;
 
@@ -133,13 +135,14 @@ pub enum CredentialRefusal {
 pub(super) fn credentials(
     image: &ClusterImage,
     changes: &[CredentialChange],
+    is_sent_again: bool,
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<(), CredentialRefusal>)> {
     let mut answers: Vec<(String, Result<(), CredentialRefusal>)> = Vec::new();
     let (mut seen, mut accepted) = (BTreeSet::new(), Vec::new());
     let mut places: BTreeMap<&String, usize> = BTreeMap::new();
     for change in changes {
-        let checked = check(image, change).and_then(|record| match seen.insert((&change.user, change.mechanism)) {
+        let checked = check(image, change, is_sent_again).and_then(|record| match seen.insert((&change.user, change.mechanism)) {
             true => Ok(record),
             false => Err(CredentialRefusal::Twice),
         });
@@ -156,13 +159,13 @@ pub(super) fn credentials(
     answers
 }
 
-fn check(image: &ClusterImage, change: &CredentialChange) -> Result<Record, CredentialRefusal> {
+fn check(image: &ClusterImage, change: &CredentialChange, is_sent_again: bool) -> Result<Record, CredentialRefusal> {
     if change.user.is_empty() {
         return Err(CredentialRefusal::NoName);
     }
     let mechanism = change.mechanism.ok_or(CredentialRefusal::UnknownMechanism)?;
     let credential = match &change.password {
-        None if image.access().credential(&change.user, mechanism).is_none() => return Err(CredentialRefusal::NotThere),
+        None if !is_sent_again && image.access().credential(&change.user, mechanism).is_none() => return Err(CredentialRefusal::NotThere),
         None => None,
         Some(SaltedPassword { salt, salted, iterations }) => {
             let allowed = Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX;
@@ -200,9 +203,18 @@ pub(super) fn create_acls(image: &ClusterImage, acls: &[Acl], records: &mut Vec<
 }
 
 /// Decides DeleteAcls: what each filter means, also where another means it too.
-pub(super) fn delete_acls(image: &ClusterImage, filters: &[AclFilter], records: &mut Vec<Record>) -> Vec<Vec<Acl>> {
-    let found: Vec<Vec<Acl>> = filters.iter().map(|filter| image.access().acls.find(filter).collect()).collect();
-    let gone: BTreeSet<&Acl> = found.iter().flatten().collect();
-    records.extend(gone.into_iter().map(|acl| Record::Acl { acl: acl.clone(), is_there: false }));
+pub(super) fn delete_acls(image: &ClusterImage, filters: &[AclFilter], records: &mut Vec<Record>) -> Vec<Result<Vec<Acl>, Refusal>> {
+    let (mut gone, mut told_count) = (BTreeSet::new(), 0);
+    let one = |filter| {
+        if gone.len() + ACLS_REPEATED_MAX < told_count {
+            return Err(Refusal::TooManyMatches);
+        }
+        let found: Vec<Acl> = image.access().acls.find(filter).collect();
+        told_count += found.len();
+        gone.extend(found.iter().cloned());
+        Ok(found)
+    };
+    let found = filters.iter().map(one).collect();
+    records.extend(gone.into_iter().map(|acl| Record::Acl { acl, is_there: false }));
     found
 }

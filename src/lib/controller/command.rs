@@ -88,7 +88,12 @@ pub enum Command {
     /// A block of producer ids for one node.
     AllocateProducerIds,
     /// Users get other credentials, or lose them (KIP-554).
-    AlterCredentials(Vec<CredentialChange>),
+    AlterCredentials {
+        /// What changes.
+        changes: Vec<CredentialChange>,
+        /// Whether another controller may have done it already: a credential that is to go need not be there then.
+        is_sent_again: bool,
+    },
     /// Clients get other quotas (KIP-546).
     AlterQuotas {
         /// What changes.
@@ -352,7 +357,7 @@ pub enum Reply {
     /// To CreateAcls: all of them are there.
     AclsCreated,
     /// To DeleteAcls: what went, for each filter.
-    AclsDeleted(Vec<Vec<Acl>>),
+    AclsDeleted(Vec<Result<Vec<Acl>, Refusal>>),
 }
 
 /// What became of an [`IsrChange`].
@@ -505,6 +510,9 @@ pub enum Refusal {
         /// How many were asked for.
         asked: usize,
     },
+    /// The filters of one request mean the same rules over and over.
+    #[error("The filters before this one matched more than {} rules twice; send it in a request of its own.", limits::ACLS_REPEATED_MAX)]
+    TooManyMatches,
     /// A count of replicas that cannot be.
     #[error("Replication factor must be larger than 0, or -1 to use the default value.")]
     ReplicationNotPositive,

@@ -69,7 +69,9 @@ pub fn decide(image: &ClusterImage, command: &Command, rules: &mut Rules<'_>) ->
             records.push(Record::ProducerIds { next: next.expect("2^63 producer ids are never given out") });
             Reply::ProducerIds { first }
         }
-        Command::AlterCredentials(changes) => Reply::CredentialsAltered(access::credentials(image, changes, &mut records)),
+        Command::AlterCredentials { changes, is_sent_again } => {
+            Reply::CredentialsAltered(access::credentials(image, changes, *is_sent_again, &mut records))
+        }
         Command::AlterQuotas { changes, .. } => {
             access::quotas(image, changes, &mut records);
             Reply::QuotasAltered
@@ -105,7 +107,7 @@ fn is_validation(command: &Command) -> bool {
         | Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds
-        | Command::AlterCredentials(_)
+        | Command::AlterCredentials { .. }
         | Command::CreateAcls(_)
         | Command::DeleteAcls(_) => false,
     }

@@ -16,6 +16,16 @@ fn scripts() {
     check_all("tests/scripts/controller", run);
 }
 
+#[test]
+fn filters_do_not_multiply_the_rules_that_they_mean() {
+    let mut bench = Bench { image: ClusterImage::default(), ids_made: 0, next_index: 1, coming_count: 0 };
+    bench.step("acls allow alice * read topic orders");
+    let filters = vec![acl_filter(&["topic"]); 2 * crate::types::limits::ACLS_REPEATED_MAX];
+    let mut records = Vec::new();
+    let answers = access::delete_acls(&bench.image, &filters, &mut records);
+    assert_eq!((answers.len(), answers.last(), records.len()), (filters.len(), Some(&Err(Refusal::TooManyMatches)), 1));
+}
+
 /// One cluster through a whole script.
 struct Bench {
     image: ClusterImage,
@@ -219,7 +229,7 @@ impl Bench {
                 entries.iter().map(line).collect()
             }
             Reply::QuotasAltered | Reply::AclsCreated => "done\n".to_owned(),
-            Reply::AclsDeleted(gone) => gone.iter().map(|gone| format!("{} gone\n", gone.len())).collect(),
+            Reply::AclsDeleted(gone) => gone.iter().flatten().map(|gone| format!("{} gone\n", gone.len())).collect(),
         }
     }
 
@@ -266,7 +276,9 @@ impl Bench {
                 Command::ElectLeaders { election, partitions: Some(named).filter(|named| !named.is_empty()) }
             }
             "producer-ids" => Command::AllocateProducerIds,
-            "credentials" => Command::AlterCredentials(items(rest).map(credential).collect()),
+            verb @ ("credentials" | "credentials-again") => {
+                Command::AlterCredentials { changes: items(rest).map(credential).collect(), is_sent_again: verb != "credentials" }
+            }
             "quotas" => Command::AlterQuotas { changes: items(rest).map(quotas).collect(), validate_only },
             "acls" => Command::CreateAcls(items(rest).map(|words| Acl::of_words(&words.join(" "))).collect()),
             "no-acls" => Command::DeleteAcls(items(rest).map(acl_filter).collect()),

@@ -91,3 +91,7 @@ pub const LOADS_MAX: u32 = 8;
 pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
 /// Partitions that are synced at a time for requests that wait: each takes a thread.
 pub const FLUSHES_AT_ONCE_MAX: usize = 32;
+/// Access rules that one answer to DeleteAcls tells once more because several filters mean them.
+pub const ACLS_REPEATED_MAX: usize = 10_000;
+/// What one commit writes beside its metadata, in bytes: each offset repeats the names of its group and topic. Kafka's default is an eighth of it.
+pub const COMMIT_BYTES_MAX: usize = 8 << 20;

@@ -30,12 +30,10 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> 
         Err(error) => Err((to_wire::control(&error), error.to_string())),
     };
     let (mut deleted, failed) = deleted.map_or_else(|error| (Vec::new(), Some(error)), |deleted| (deleted, None));
-    let mut deleted = deleted.drain(..);
-    let result = |filter: Result<_, (ErrorCode, String)>| match filter.and_then(|_| failed.clone().map_or(Ok(()), Err)) {
-        Ok(()) => {
-            let gone = deleted.next().unwrap_or_default();
-            ResponseFilterResult { matching_acls: gone.into_iter().map(matching).collect(), ..ResponseFilterResult::default() }
-        }
+    let mut deleted = deleted.drain(..).map(|gone| gone.map_err(|refusal| (to_wire::refusal(&refusal), refusal.to_string())));
+    let mut next = || failed.clone().map_or_else(|| deleted.next().unwrap_or(Ok(Vec::new())), Err);
+    let result = |filter: Result<_, (ErrorCode, String)>| match filter.and_then(|_| next()) {
+        Ok(gone) => ResponseFilterResult { matching_acls: gone.into_iter().map(matching).collect(), ..ResponseFilterResult::default() },
         Err((code, text)) => ResponseFilterResult { error_code: code.code(), error_message: Some(text), ..ResponseFilterResult::default() },
     };
     DeleteAclsResponse { filter_results: asked.into_iter().map(result).collect(), ..DeleteAclsResponse::default() }

@@ -24,17 +24,15 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterUserScramCredenti
     });
     let changes: Vec<CredentialChange> = deletions.chain(upsertions).collect();
     let mut users: Vec<String> = changes.iter().map(|change| change.user.clone()).collect();
+    let command = Command::AlterCredentials { changes, is_sent_again: cx.is_sent_again() };
     let altered = match cx.may(AclOperation::Alter, On::Cluster) {
-        Ok(()) => cx.node.control(Command::AlterCredentials(changes)).await.map_err(|error| (to_wire::control(&error), error.to_string())),
+        Ok(()) => cx.node.control(command).await.map_err(|error| (to_wire::control(&error), error.to_string())),
         Err(code) => Err((code, NOT_AUTHORIZED.to_owned())),
     };
     let answers: Vec<(String, Option<(ErrorCode, String)>)> = match altered {
         Ok(Reply::CredentialsAltered(answers)) => {
-            let failure = |refusal| match refusal {
-                CredentialRefusal::NotThere if cx.is_sent_again() => None,
-                refusal => Some((to_wire::credential(&refusal), refusal.to_string())),
-            };
-            answers.into_iter().map(|(user, outcome)| (user, outcome.err().and_then(failure))).collect()
+            let failure = |refusal: CredentialRefusal| (to_wire::credential(&refusal), refusal.to_string());
+            answers.into_iter().map(|(user, outcome)| (user, outcome.err().map(failure))).collect()
         }
         Ok(other) => unreachable!("AlterCredentials is answered by CredentialsAltered, not {other:?}"),
         Err(failure) => {

@@ -279,7 +279,7 @@ fn to_request(command: &Command) -> Option<ControlRequest> {
         | Command::CreatePartitions { .. }
         | Command::AlterConfigs { .. }
         | Command::ElectLeaders { .. }
-        | Command::AlterCredentials(_)
+        | Command::AlterCredentials { .. }
         | Command::AlterQuotas { .. }
         | Command::CreateAcls(_)
         | Command::DeleteAcls(_) => None,
