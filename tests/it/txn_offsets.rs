@@ -10,6 +10,7 @@ use klog::wire::api::k24_add_partitions_to_txn as k24;
 use klog::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
 use klog::wire::api::k26_end_txn::EndTxnRequest;
 use klog::wire::api::k28_txn_offset_commit as k28;
+use klog::wire::api::k65_describe_transactions::DescribeTransactionsRequest;
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
@@ -157,4 +158,23 @@ fn records_and_offsets_count_together_also_over_a_restart() {
     until("the records are over", LONG, || (stable_end(&mut conn) == 5).then_some(()));
     assert_eq!(produce(&mut conn, 12, &by, 1), ErrorCode::InvalidProducerEpoch);
     assert_eq!(stage(&mut conn, 5, &by, 10), ErrorCode::InvalidProducerEpoch);
+}
+
+#[test]
+fn who_may_not_know_of_a_topic_learns_nothing_of_its_offsets() {
+    let open = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let node = Node::start_with(&open);
+    let mut conn = connect(&node);
+    let by = init(&mut conn);
+    assert_eq!(stage(&mut conn, 5, &by, 5), ErrorCode::None);
+    crate::cli_records::ok(&node, &["acl", "add", "--user", "another", "--topic", TOPIC, "read"], b"");
+    assert_eq!(committed(&mut conn, true), Err(ErrorCode::TopicAuthorizationFailed));
+}
+
+#[test]
+fn a_transaction_is_described_once_however_often_it_is_named() {
+    let node = Node::start();
+    let mut conn = connect(&node);
+    init(&mut conn);
+    assert_eq!(conn.call(0, &DescribeTransactionsRequest { transactional_ids: vec![ID.into(); 3] }).transaction_states.len(), 1);
 }

@@ -142,7 +142,7 @@ fn withhold_unstable(groups: &Groups, group: &str, table: &Table, answer: &mut R
         false => TopicName::new(&answer.name).ok(),
     };
     let Some(name) = name else { return };
-    for found in &mut answer.partitions {
+    for found in answer.partitions.iter_mut().filter(|found| found.error_code == ErrorCode::None.code()) {
         let at = PartitionIndex::new(found.partition_index).map(|partition| TopicPartition { topic: name.clone(), partition });
         if at.is_some_and(|at| groups.is_unstable(group, &at)) {
             *found = ResponseGroupTopicPartition {

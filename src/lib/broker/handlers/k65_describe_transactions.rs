@@ -11,11 +11,12 @@ use crate::wire::error::ErrorCode;
 use super::super::context::Context;
 use super::super::rights::On;
 use super::super::to_wire;
+use super::once;
 
 /// Describes each transactional id that this node coordinates.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
-    for id in request.transactional_ids {
+    for id in once(request.transactional_ids, String::clone) {
         let may_see = |topic: &str| cx.may(AclOperation::Describe, On::Topic(topic)).is_ok();
         let described = |txn: &Txn| described(txn, may_see);
         let found = match cx.may(AclOperation::Describe, On::Transaction(&id)) {
