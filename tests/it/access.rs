@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::{FetchRequest, RequestPartition, RequestTopic as FetchedTopic};
+use klog::wire::api::k03_metadata as k03;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -146,9 +147,14 @@ fn a_few_records_count_for_quotas() {
     ok(&node, &["quota", "set", "--client-id", "by hand", "consumer_byte_rate=100"], b"");
     let partition = RequestPartition { partition_max_bytes: 8 << 20, ..RequestPartition::default() };
     let topic = FetchedTopic { topic: "t".into(), partitions: vec![partition], ..FetchedTopic::default() };
-    let fetched = raw.call(12, &FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() });
+    let fetch = FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() };
+    let fetched = raw.call(12, &fetch);
     assert!(3000 < fetched.responses[0].partitions[0].records.bytes().unwrap().len());
     assert!((10_000..=21_000).contains(&fetched.throttle_time_ms), "{}", fetched.throttle_time_ms);
+    // Another connection is no way around the pause.
+    let again = Raw::connect(node.address()).unwrap().call(12, &FetchRequest { min_bytes: 1, max_wait_ms: i32::MAX, ..fetch });
+    assert_eq!(again.responses[0].partitions[0].records, Records::EMPTY);
+    assert!(0 < again.throttle_time_ms);
 }
 
 /// The node asks the transaction's coordinator before it takes the first records of one, and charges for them afterwards.
@@ -201,10 +207,16 @@ fn partitions_are_made_at_the_rate_of_a_quota() {
     let mut raw = Raw::connect(node.address()).unwrap();
     // The store is all but empty from the start, and a thousand seconds later it would be full.
     ok(&node, &["quota", "set", "--user", "ANONYMOUS", "controller_mutation_rate=0.001"], b"");
+    assert_eq!(create(&mut raw, "no name", 5), (ErrorCode::InvalidTopicException, 0), "what is not made costs nothing");
+    assert_eq!(create(&mut raw, "a", 1_000_000), (ErrorCode::PolicyViolation, 0));
     let (code, throttle_ms) = create(&mut raw, "a", 2);
     assert!(code == ErrorCode::None && 1_000_000 < throttle_ms, "{code} {throttle_ms}");
     // That connection has to pause. Another of the same client need not, and is refused.
     let mut other = Raw::connect(node.address()).unwrap();
+    assert_eq!(create(&mut other, "a", 1), (ErrorCode::TopicAlreadyExists, 0));
+    let topics = Some(vec![k03::RequestTopic { name: Some("by-the-way".into()), ..k03::RequestTopic::default() }]);
+    other.call(4, &k03::MetadataRequest { topics, allow_auto_topic_creation: true, ..k03::MetadataRequest::default() });
+    assert_eq!(other.call(4, &k03::MetadataRequest { topics: None, ..k03::MetadataRequest::default() }).topics.len(), 1);
     assert_eq!(create(&mut other, "b", 1).0, ErrorCode::ThrottlingQuotaExceeded);
 }
 

@@ -118,19 +118,30 @@ impl Ledger {
     /// Notes partitions that are made or deleted, out of a store that fills at the rate of the quota. Gives the pause until it is not
     /// empty any more; where it is empty already and the client can be told so (`strict`), that is an error and nothing is noted.
     pub fn mutate(&mut self, now: Tick, who: Who<'_>, partitions: usize, strict: bool) -> Result<u64, u64> {
-        let Some((account, quota)) = self.quota_of(QuotaKey::ControllerMutationRate, who) else { return Ok(0) };
+        if partitions == 0 {
+            return Ok(0);
+        }
+        match self.draw(now, who, 0.0) {
+            pause if strict && 0 < pause => Err(pause),
+            _ => Ok(self.draw(now, who, partitions as f64)),
+        }
+    }
+
+    /// Puts back what [`Ledger::mutate`] took for partitions that stayed as they were, and gives the pause that is left.
+    pub fn refund(&mut self, now: Tick, who: Who<'_>, partitions: usize) -> u64 {
+        self.draw(now, who, -(partitions as f64))
+    }
+
+    /// Takes partitions out of a client's store, and gives the milliseconds until that is not empty.
+    fn draw(&mut self, now: Tick, who: Who<'_>, partitions: f64) -> u64 {
+        let Some((account, quota)) = self.quota_of(QuotaKey::ControllerMutationRate, who) else { return 0 };
         let (rate, most) = (quota.get() / 1000.0, quota.get() * (self.windows.count * self.windows.ms) as f64 / 1000.0);
         let used = self.account(now, account);
-        let (at, left) = used.store.unwrap_or((now, most));
-        let left = (left + now.ms_since(at) as f64 * rate).min(most);
-        let pause = |left: f64| if left < 0.0 { (-left / rate).ceil() as u64 } else { 0 };
-        if strict && left < 0.0 {
-            used.store = Some((now, left));
-            return Err(pause(left));
-        }
-        let left = left - partitions as f64;
-        used.store = Some((now, left));
-        Ok(pause(left))
+        let before = used.store.as_ref().map_or(most, |store| store.left + now.ms_since(store.at) as f64 * rate);
+        let left = before.min(most) - partitions;
+        let ms_until = |level: f64| ((level - left).max(0.0) / rate).ceil() as u64;
+        used.store = Some(Store { at: now, left, full_after_ms: ms_until(most) });
+        ms_until(0.0)
     }
 
     /// The time that a rate is taken over at least, in milliseconds.
@@ -160,7 +171,7 @@ impl Ledger {
             let windows = self.windows;
             self.used.retain(|_, used| {
                 used.forget(now, windows);
-                !used.samples.is_empty() || used.store.is_some_and(|(at, _)| now.ms_since(at) < windows.count * windows.ms)
+                !used.samples.is_empty() || used.store.as_ref().is_some_and(|store| now.ms_since(store.at) < store.full_after_ms)
             });
             self.swept_at = (2 * self.used.len()).max(ACCOUNTS_MIN);
         }
@@ -172,8 +183,16 @@ impl Ledger {
 struct Used {
     /// When each window began, and what was used in it.
     samples: VecDeque<(Tick, f64)>,
-    /// When a store was last looked at, and what was left then.
-    store: Option<(Tick, f64)>,
+    store: Option<Store>,
+}
+
+/// The partitions that a client may make or delete, as of the last look.
+#[derive(Debug)]
+struct Store {
+    at: Tick,
+    left: f64,
+    /// From then on it is as good as a new one.
+    full_after_ms: u64,
 }
 
 impl Used {
@@ -261,6 +280,16 @@ mod tests {
         assert_eq!(ledger.mutate(at(500), ALICE, 1, false), Ok(2000), "an old client cannot be refused");
         assert_eq!(ledger.mutate(at(2500), ALICE, 1, true), Ok(500));
         assert_eq!(ledger.mutate(at(2500), Who { user: "bob", client_id: "c" }, 1000, true), Ok(0));
+    }
+
+    #[test]
+    fn a_debt_outlasts_other_clients() {
+        let mut ledger = ledger(&["client-id:* controller_mutation_rate=1"]);
+        assert_eq!(ledger.mutate(at(0), ALICE, 111, true), Ok(100_000));
+        for number in 0..2 * ACCOUNTS_MIN {
+            assert_eq!(ledger.mutate(at(20_000), Who { user: "", client_id: &number.to_string() }, 1, true), Ok(0));
+        }
+        assert_eq!(ledger.mutate(at(20_000), ALICE, 1, true), Err(80_000));
     }
 
     #[test]

@@ -42,8 +42,30 @@ pub struct Mutations<T> {
     pub allowed: Vec<T>,
     /// It has done too much lately.
     pub refused: Vec<T>,
-    /// For how long it has to pause, in milliseconds.
-    pub throttle_ms: i32,
+    /// What it has paid for those that it may.
+    pub charge: Charge,
+}
+
+/// What a client paid before the controller decided.
+#[derive(Default)]
+pub struct Charge {
+    partitions_count: usize,
+    pause_ms: u64,
+}
+
+impl Charge {
+    /// So many partitions were made or deleted in the end: the others cost nothing.
+    pub fn keep(&mut self, cx: &Context, partitions_count: usize) {
+        if partitions_count < self.partitions_count {
+            let undone_count = std::mem::replace(&mut self.partitions_count, partitions_count) - partitions_count;
+            self.pause_ms = cx.node.quotas.state().ledger.refund(cx.node.clock.tick(), who(cx), undone_count);
+        }
+    }
+
+    /// For how long the client has to pause, in milliseconds.
+    pub fn throttle_ms(&self) -> i32 {
+        i32::try_from(self.pause_ms).unwrap_or(i32::MAX)
+    }
 }
 
 fn who(cx: &Context) -> Who<'_> {
@@ -98,6 +120,11 @@ impl Quotas {
         limited.then(|| self.state().ledger.read_bytes_max(who(cx)))?.map(|bytes| bytes as usize)
     }
 
+    /// Whether a client has read too much lately, over whichever connections.
+    pub fn has_read_too_much(&self, cx: &Context, now: Tick) -> bool {
+        self.in_force() && !cx.inside && 0 < self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, who(cx), 0.0)
+    }
+
     /// For how long it is too early for a connection from there.
     pub fn connect(&self, now: Tick, from: IpAddr) -> Duration {
         if !self.in_force() {
@@ -114,18 +141,20 @@ impl Quotas {
     /// Charges a client for the partitions that each item makes or deletes. One that is not `strict` is never refused, because it would not
     /// understand (KIP-599).
     pub fn mutate<T>(&self, cx: &Context, items: Vec<T>, strict: bool, partitions: impl Fn(&T) -> usize) -> Mutations<T> {
-        let mut mutations = Mutations { allowed: Vec::new(), refused: Vec::new(), throttle_ms: 0 };
-        if !self.in_force() {
+        let mut mutations = Mutations { allowed: Vec::new(), refused: Vec::new(), charge: Charge::default() };
+        if !self.in_force() || cx.inside {
             return Mutations { allowed: items, ..mutations };
         }
         let (now, mut state) = (cx.node.clock.tick(), self.state());
         for item in items {
-            let (pause, place) = match state.ledger.mutate(now, who(cx), partitions(&item), strict) {
-                Ok(pause) => (pause, &mut mutations.allowed),
-                Err(pause) => (pause, &mut mutations.refused),
+            let count = partitions(&item);
+            let (pause, paid_count, place) = match state.ledger.mutate(now, who(cx), count, strict) {
+                Ok(pause) => (pause, count, &mut mutations.allowed),
+                Err(pause) => (pause, 0, &mut mutations.refused),
             };
             place.push(item);
-            mutations.throttle_ms = mutations.throttle_ms.max(i32::try_from(pause).unwrap_or(i32::MAX));
+            mutations.charge.partitions_count += paid_count;
+            mutations.charge.pause_ms = mutations.charge.pause_ms.max(pause);
         }
         mutations
     }

@@ -2,6 +2,7 @@
 //! told again. A pure cache: time is an argument. Must never know partitions or sockets.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::types::{Tick, TopicId};
@@ -10,8 +11,8 @@ use crate::wire::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartit
 /// How a request names a topic: by id from version 13 on. One session keeps to one way.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TopicRef {
-    /// By name, which need not be that of any topic.
-    Name(String),
+    /// By name, which need not be that of any topic, nor short: all of its partitions share it.
+    Name(Arc<str>),
     /// By id.
     Id(TopicId),
 }
@@ -136,7 +137,7 @@ impl FetchSessions {
     pub fn wanted(request: &mut FetchRequest, by_id: bool) -> Vec<(TopicRef, RequestPartition)> {
         let mut wanted = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
         for topic in std::mem::take(&mut request.topics) {
-            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic) };
+            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
             wanted.extend(topic.partitions.into_iter().map(|partition| (name.clone(), partition)));
         }
         wanted
@@ -157,7 +158,7 @@ impl FetchSessions {
             session.remember(topic, partition);
         }
         for topic in std::mem::take(&mut request.forgotten_topics_data) {
-            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic) };
+            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
             for partition in topic.partitions {
                 session.forget(&name, partition);
             }

@@ -45,6 +45,8 @@ struct Fetch {
     context: FetchContext,
     bytes_min: usize,
     bytes_max: usize,
+    /// Whether the client gets no records, only how long it has to pause.
+    is_over_quota: bool,
     isolation: Isolation,
     by: Reader,
     /// The rack of a consumer that may be sent to a replica there.
@@ -122,13 +124,15 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     };
     let broker_max = cx.node.settings().fetch_bytes_max;
     let broker_max = cx.node.quotas.fetch_bytes_max(cx).map_or(broker_max, |quota| quota.min(broker_max));
-    let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
+    let is_over_quota = cx.node.quotas.has_read_too_much(cx, now);
+    let bytes_max = if is_over_quota { 0 } else { usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max) };
     let fetch = Fetch {
         cx: Arc::clone(cx),
         version,
         context,
         bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
         bytes_max,
+        is_over_quota,
         isolation,
         loads_count: 0,
         by: reader_of(cx, &request, now),
@@ -183,7 +187,7 @@ fn error_partition(index: i32, code: ErrorCode) -> ResponsePartition {
 fn push_answer(answers: &mut Vec<ResponseTopic>, topic: TopicRef, answer: ResponsePartition) {
     if let Some(last) = answers.last_mut()
         && match &topic {
-            TopicRef::Name(name) => last.topic == *name,
+            TopicRef::Name(name) => *last.topic == **name,
             TopicRef::Id(id) => last.topic_id == *id,
         }
     {
@@ -191,7 +195,7 @@ fn push_answer(answers: &mut Vec<ResponseTopic>, topic: TopicRef, answer: Respon
         return;
     }
     let (name, topic_id) = match topic {
-        TopicRef::Name(name) => (name, crate::types::TopicId::ZERO),
+        TopicRef::Name(name) => (name.to_string(), crate::types::TopicId::ZERO),
         TopicRef::Id(id) => (String::new(), id),
     };
     answers.push(ResponseTopic { topic: name, topic_id, partitions: vec![answer] });
@@ -322,7 +326,7 @@ impl Fetch {
         ReadAsk {
             from: asked.fetch_offset,
             bytes_max: left.min(usize::try_from(asked.partition_max_bytes).unwrap_or(0)),
-            first_batch_always: bytes_before == 0,
+            first_batch_always: bytes_before == 0 && !self.is_over_quota,
             isolation: self.isolation,
             by: match self.by {
                 Reader::Replica(copying) => Reader::Replica(Copying { log_start: Offset::new(asked.log_start_offset), ..copying }),

@@ -14,6 +14,7 @@ use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestT
 use crate::wire::error::ErrorCode;
 
 use super::super::context::Context;
+use super::super::quotas::Mutations;
 use super::super::rights::On;
 use super::{cluster_operations, controller_id, offline};
 
@@ -144,9 +145,13 @@ fn may_create(cx: &Context, name: &str) -> Result<(), ErrorCode> {
 
 async fn create(cx: &Context, mut new: Vec<&str>) {
     new.retain(|name| TopicName::new(name).is_ok());
+    let each_count = usize::try_from(cx.node.settings().num_partitions).unwrap_or(0);
+    let Mutations { allowed: new, mut charge, .. } = cx.node.quotas.mutate(cx, new, true, |_| each_count);
     if !new.is_empty() {
         // Whatever comes of it, this answer says that they are not there yet; the client's next request sees the outcome.
         let _ = cx.node.create_on_demand(&new).await;
+        let image = cx.node.image();
+        charge.keep(cx, each_count * new.iter().filter(|name| image.topic(name).is_some()).count());
     }
 }
 

@@ -24,17 +24,20 @@ pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) ->
     let makes_all = cx.may(AclOperation::Create, On::Cluster).is_ok();
     let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) =
         new.partition(|topic| makes_all || cx.may(AclOperation::Create, On::Topic(&topic.name)).is_ok());
+    let image = cx.node.image();
     let count = |topic: &NewTopic| match (topic.partitions, topic.assignments.len()) {
-        _ if request.validate_only => 0,
+        _ if request.validate_only || image.topic(&topic.name).is_some() => 0,
         (Some(count), 0) => usize::try_from(count).unwrap_or(0),
         (None, 0) => usize::try_from(cx.node.settings().num_partitions).unwrap_or(0),
         (_, count) => count,
     };
-    let Mutations { allowed: topics, refused, throttle_ms } = cx.node.quotas.mutate(cx, topics, REFUSED_FROM <= version, count);
+    let Mutations { allowed: topics, refused, mut charge } = cx.node.quotas.mutate(cx, topics, REFUSED_FROM <= version, count);
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let reply = cx.node.control(Command::CreateTopics { topics, validate_only: request.validate_only }).await;
     let mut topics: Vec<ResponseTopic> = match reply {
         Ok(Reply::Created(made)) => {
+            let created = made.iter().filter_map(|(_, made)| usize::try_from(made.as_ref().ok()?.partitions_count).ok());
+            charge.keep(cx, created.sum());
             let image = cx.node.image();
             made.into_iter()
                 .map(|(name, made)| match made {
@@ -49,7 +52,7 @@ pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) ->
     let code = ErrorCode::TopicAuthorizationFailed;
     topics.extend(denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())));
     topics.extend(refused.into_iter().map(|topic| failed(topic.name, ErrorCode::ThrottlingQuotaExceeded.code(), OVER_QUOTA.to_owned())));
-    CreateTopicsResponse { topics, throttle_time_ms: throttle_ms }
+    CreateTopicsResponse { topics, throttle_time_ms: charge.throttle_ms() }
 }
 
 fn new_topic(topic: RequestTopic, sending: Option<Sending>) -> NewTopic {

@@ -49,10 +49,11 @@ pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) ->
         };
         topic.map_or(0, |topic| topic.partitions.len())
     };
-    let Mutations { allowed: keys, refused, throttle_ms } = cx.node.quotas.mutate(cx, keys, REFUSED_FROM <= version, count);
+    let Mutations { allowed: keys, refused, mut charge } = cx.node.quotas.mutate(cx, keys, REFUSED_FROM <= version, count);
     responses.extend(refused.into_iter().map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())));
     match cx.node.control(Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside }).await {
         Ok(Reply::Deleted(deleted)) => {
+            charge.keep(cx, deleted.iter().filter(|(_, removed)| removed.is_ok()).map(|(key, _)| count(key)).sum());
             responses.extend(deleted.into_iter().map(|(key, removed)| match removed {
                 Ok(removed) => ResponseTopic { name: Some(removed.name.to_string()), topic_id: removed.id, ..ResponseTopic::default() },
                 Err(Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. }) if cx.is_sent_again() => named(key),
@@ -62,7 +63,7 @@ pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) ->
         Ok(other) => unreachable!("DeleteTopics is answered by Deleted, not {other:?}"),
         Err(error) => responses.extend(keys.into_iter().map(|key| failed(key, to_wire::control(&error), error.to_string()))),
     }
-    DeleteTopicsResponse { responses, throttle_time_ms: throttle_ms }
+    DeleteTopicsResponse { responses, throttle_time_ms: charge.throttle_ms() }
 }
 
 /// The answer to who may not; a topic that one may not know of keeps its name to itself.
