@@ -42,6 +42,7 @@ mod golden_records;
 mod groups;
 mod hostile;
 mod hostile_codec;
+mod hostile_sizes;
 mod memory;
 mod monitor;
 mod peers;

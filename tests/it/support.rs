@@ -154,8 +154,21 @@ impl Node {
 
     /// Private memory: mapped log files do not count.
     pub fn private_kib(&self) -> u64 {
+        self.status_kib("RssAnon:")
+    }
+
+    /// How far its memory rises at the most while something is done, in KiB.
+    pub fn peak_rise_kib(&self, work: impl FnOnce()) -> u64 {
+        // This makes the present size the peak: proc_pid_clear_refs(5).
+        fs::write(format!("/proc/{}/clear_refs", self.pid()), "5").unwrap();
+        let before = self.status_kib("VmHWM:");
+        work();
+        self.status_kib("VmHWM:").saturating_sub(before)
+    }
+
+    fn status_kib(&self, name: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.split_whitespace().next().unwrap().parse().unwrap()
     }
 

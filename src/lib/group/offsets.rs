@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::event::{AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket};
+use super::event::{AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket};
 use super::record::Record;
 use super::staged::Staged;
 use super::state::{Group, Phase};
 use super::turn::{Then, Turn};
+use crate::types::limits::COMMIT_BYTES_MAX;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs};
+
+/// About what the record of an offset takes beside its texts.
+const RECORD_BYTES: usize = 64;
 
 /// What a group has committed for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +105,10 @@ impl Group {
         if let (Some(member), Phase::Stable | Phase::Preparing { .. }) = (&commit.whom.member, self.phase) {
             self.expect_heartbeat(turn, member);
         }
+        let bytes_len = |one: &OffsetToCommit| RECORD_BYTES + self.id.len() + one.partition.topic.as_str().len();
+        if COMMIT_BYTES_MAX < commit.offsets.iter().map(bytes_len).sum() {
+            return turn.reply(ticket, Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))));
+        }
         let mut answers = Vec::with_capacity(commit.offsets.len());
         let mut records = Vec::with_capacity(commit.offsets.len());
         for OffsetToCommit { partition, mut committed } in commit.offsets {
@@ -156,7 +164,7 @@ impl Group {
             return turn.reply(ticket, Reply::DeleteOffsets(Err(error)));
         }
         let mut answers = Vec::with_capacity(which.len());
-        let mut records = Vec::new();
+        let mut gone = BTreeSet::new();
         let under_way: BTreeSet<_> = turn.appends.partitions(&self.id).collect();
         for at in which {
             if self.protects(at.topic.as_str()) {
@@ -165,9 +173,10 @@ impl Group {
             }
             answers.push(Ok(()));
             if self.offsets.get(&at.topic, at.partition).is_some() || self.offsets.staged.touches(&at) || under_way.contains(&at) {
-                records.push(Record::Offset(self.id.clone(), at, None));
+                gone.insert(at);
             }
         }
+        let records: Vec<Record> = gone.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         let reply = Reply::DeleteOffsets(Ok(answers));
         match records.is_empty() {
             true => turn.reply(ticket, reply),

@@ -63,24 +63,24 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
     let (mut once, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for topic in &request.topics {
         for partition in &topic.partitions {
-            let key = (topic.name.clone(), partition.partition_index);
-            if !once.insert(key.clone()) {
+            let key = (topic.name.as_str(), partition.partition_index);
+            if !once.insert(key) {
                 twice.insert(key);
             }
         }
     }
     let mut answered = BTreeSet::new();
     let mut response = ListOffsetsResponse::default();
-    for topic in request.topics {
+    for topic in &request.topics {
         let denied = cx.may(AclOperation::Describe, On::Topic(&topic.name)).err();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in topic.partitions {
+        for asked in &topic.partitions {
             let index = asked.partition_index;
             if let Some(code) = denied {
                 partitions.push(failed(index, code));
                 continue;
             }
-            let key = (topic.name.clone(), index);
+            let key = (topic.name.as_str(), index);
             if twice.contains(&key) {
                 if answered.insert(key) {
                     partitions.push(failed(index, ErrorCode::InvalidRequest));
@@ -89,7 +89,7 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
             }
             let partition = cx.node.partitions.table().topic(&topic.name).and_then(|topic| topic.partition(index)).cloned();
             partitions.push(match partition {
-                Some(partition) => answer(partition, &asked, version, sees).await,
+                Some(partition) => answer(partition, asked, version, sees).await,
                 None => {
                     let table = cx.node.partitions.table();
                     let is_elsewhere = table.topic(&topic.name).is_some_and(|topic| elsewhere(cx, topic, index).is_some());
@@ -98,7 +98,7 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
             });
         }
         if !partitions.is_empty() {
-            response.topics.push(ResponseTopic { name: topic.name, partitions });
+            response.topics.push(ResponseTopic { name: topic.name.clone(), partitions });
         }
     }
     response

@@ -2,6 +2,7 @@
 
 use crate::access::AclOperation;
 use crate::controller::{Command, Election, Refusal, Reply};
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k43_elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult, ResponseReplicaElectionResult,
 };
@@ -29,7 +30,11 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
         UNCLEAN => Election::Unclean,
         _ => return failed(ErrorCode::InvalidRequest),
     };
+    let mut results = Vec::new();
     let named = request.topic_partitions.map(|topics| {
+        // The controller gets the name once for each partition, so none that is longer than a topic's.
+        let (topics, unknown): (Vec<_>, Vec<_>) = topics.into_iter().partition(|row| row.topic.len() <= TOPIC_NAME_LEN_MAX);
+        results = refused(unknown, ErrorCode::UnknownTopicOrPartition);
         let pairs = topics.into_iter().flat_map(|row| row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition)));
         pairs.collect()
     });
@@ -38,7 +43,6 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
         Ok(other) => unreachable!("ElectLeaders is answered by Elected, not {other:?}"),
         Err(error) => return failed(to_wire::control(&error)),
     };
-    let mut results: Vec<ResponseReplicaElectionResult> = Vec::new();
     for ((topic, partition_id), elected) in elected {
         let (error_code, error_message) = match elected {
             Ok(_) => (0, None),

@@ -2,6 +2,7 @@
 
 use crate::access::AclOperation;
 use crate::controller::{Command, Reassigned, Reassignment, Refusal, Reply};
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
@@ -35,7 +36,8 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassign
 fn asked(topics: &[RequestTopic]) -> Vec<Reassignment> {
     let rows = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (&topic.name, partition)));
     rows.map(|(topic, partition)| Reassignment {
-        topic: topic.clone(),
+        // Each partition has a copy of it, and so much tells that it is no topic's.
+        topic: topic.chars().take(TOPIC_NAME_LEN_MAX + 1).collect(),
         partition: partition.partition_index,
         replicas: partition.replicas.clone(),
     })

@@ -1,0 +1,173 @@
+//! Short requests that would have a node repeat something long. Each list of each request is blown up in turn: beside each text at its longest,
+//! and with names of things that are large. The requests are made from `tests/conformance/messages.txt`, so a new one is tried without a word here.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use klog::wire::api::ApiKey;
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::codec::{Version, Wire as _, Writer};
+
+use crate::cli_records::ok;
+use crate::raw::Raw;
+use crate::support::Node;
+
+const ITEMS_COUNT: usize = 2_000;
+const LONG_TEXT_BYTES: usize = 32_000;
+/// A third of what it takes to have the text once for each item.
+const GROWTH_KIB_MAX: u64 = 20 << 10;
+
+/// A field that a version has. Those of a struct follow it, one deeper.
+#[derive(Debug)]
+struct Field {
+    name: String,
+    kind: String,
+    is_list: bool,
+    is_nullable: bool,
+    default: Option<i64>,
+    depth: usize,
+}
+
+/// The fields of `Name:[{Inner:int32@2+}]@1-3=default …`, up to the end or a closing brace. Tagged ones are left out.
+fn fields(text: &mut &str, version: i16, depth: usize) -> Vec<Field> {
+    let mut found = Vec::new();
+    while let Some((name, rest)) = text.split_once(':').filter(|_| !text.starts_with('}')) {
+        let is_list = rest.starts_with('[');
+        *text = rest.trim_start_matches('[');
+        let mut inner = Vec::new();
+        if let Some(rest) = text.strip_prefix('{') {
+            *text = rest;
+            inner = fields(text, version, depth + 1);
+            *text = &text[1..];
+        }
+        let (word, rest) = text.split_at(text.find([' ', '\n', '}']).unwrap_or(text.len()));
+        *text = rest;
+        let part = |text: &str| text.split([']', '@', '?', '#', '=']).next().unwrap().to_owned();
+        let range = word.split_once('@').map_or("0+".to_owned(), |(_, range)| part(range)).replace('+', "-99");
+        let (first, last) = range.split_once('-').unwrap_or((&range, &range));
+        if (first.parse().unwrap()..=last.parse().unwrap()).contains(&version) && !word.contains('#') {
+            let default = word.split_once('=').and_then(|(_, value)| value.parse().ok());
+            found.push(Field { name: name.trim().to_owned(), kind: part(word), is_list, is_nullable: word.contains('?'), default, depth });
+            found.append(&mut inner);
+        }
+    }
+    found
+}
+
+/// One request: lists have one item and texts are `t`, but for the fields at these places.
+#[derive(Clone, Copy)]
+struct Blown<'a> {
+    fields: &'a [Field],
+    version: Version,
+    list: usize,
+    text: Option<usize>,
+    /// Whether the items name one partition after the other, or all the first.
+    counts: bool,
+}
+
+impl Blown<'_> {
+    /// The struct whose first field is at `first`.
+    fn put(&self, first: usize, number: i64, out: &mut Writer) {
+        let depth = self.fields[first].depth;
+        let below = self.fields.iter().enumerate().skip(first).take_while(|(_, field)| depth <= field.depth);
+        for (at, field) in below.filter(|(_, field)| field.depth == depth) {
+            let count = if at == self.list { ITEMS_COUNT } else { 1 };
+            match (field.is_list, self.version.flexible) {
+                (false, _) => (),
+                (true, true) => out.put_uvarint(u32::try_from(count + 1).unwrap()),
+                (true, false) => i32::try_from(count).unwrap().put(self.version, out),
+            }
+            for item in (0..).take(count) {
+                self.put_value(at, if self.counts { number + item } else { 0 }, out);
+            }
+        }
+        if self.version.flexible {
+            out.put_uvarint(0);
+        }
+    }
+
+    fn put_value(&self, at: usize, number: i64, out: &mut Writer) {
+        const TOPIC: i64 = 2;
+        let Field { name, kind, default, is_list, is_nullable, .. } = &self.fields[at];
+        let usual = match name.as_str() {
+            "ResourceType" => TOPIC,
+            "Acks" | "ReplicaId" => -1,
+            "Index" | "Partition" | "Partitions" | "PartitionIndex" | "PartitionIndexes" => number,
+            _ => 0,
+        };
+        let bytes = i128::from(default.unwrap_or(usual)).to_be_bytes();
+        match kind.as_str() {
+            "" if *is_nullable && !is_list => (-1i8).put(self.version, out),
+            "" => self.put(at + 1, number, out),
+            "string" => "t".repeat(if self.text == Some(at) { LONG_TEXT_BYTES } else { 1 }).put(self.version, out),
+            "bytes" | "records" => bytes::Bytes::new().put(self.version, out),
+            "bool" | "int8" => out.put(&bytes[15..]),
+            "int16" | "uint16" => out.put(&bytes[14..]),
+            "int32" => out.put(&bytes[12..]),
+            "int64" | "float64" => out.put(&bytes[8..]),
+            "uuid" => out.put(&bytes),
+            other => panic!("{name} is a {other}"),
+        }
+    }
+
+    /// By how much the node's memory rises while it answers, in KiB.
+    fn cost_kib(&self, node: &Node, api: ApiKey) -> u64 {
+        let mut frame = Writer::default();
+        // The header: no correlation id and no client id.
+        frame.put(&[api.number(), self.version.number, 0, 0, 0].map(i16::to_be_bytes).concat());
+        frame.put(if self.version.flexible { &[0] } else { &[] });
+        self.put(0, 0, &mut frame);
+        let mut raw = Raw::connect(node.address()).unwrap();
+        node.peak_rise_kib(|| {
+            raw.send_frame(&frame.bytes).unwrap();
+            assert!(raw.read_frame().unwrap().is_some(), "{api:?} {:?} has no answer", self.version);
+        })
+    }
+}
+
+/// With a topic `t` of many partitions, and a group `t` that has read them.
+fn node() -> Node {
+    let node = Node::start_with(&["--set", "offsets.topic.num.partitions=1", "--set", "transaction.state.log.num.partitions=1"]);
+    ok(&node, &["topic", "create", "t", "-p", "300"], b"");
+    ok(&node, &["group", "reset", "t", "-t", "t", "--to", "start", "-y"], b"");
+    node
+}
+
+/// The requests of one key and version that cost too much.
+fn costly(node: &Node, api: ApiKey, version: i16, mut request: &str) -> Vec<String> {
+    let fields = &fields(&mut request, version, 0);
+    let mut found = Vec::new();
+    for list in (0..fields.len()).filter(|at| fields[*at].is_list) {
+        let inner_count = fields[list + 1..].iter().take_while(|field| fields[list].depth < field.depth).count();
+        let texts = (0..fields.len()).filter(|at| fields[*at].kind == "string" && !(list..=list + inner_count).contains(at));
+        for (text, counts) in texts.map(Some).chain([None]).flat_map(|text| [(text, false), (text, true)]) {
+            let kib = Blown { fields, version: api.version(version), list, text, counts }.cost_kib(node, api);
+            if GROWTH_KIB_MAX < kib {
+                let (list, text) = (&fields[list].name, text.map(|at| &fields[at].name));
+                found.push(format!("{api:?} {version}: {kib} KiB for many {list} beside a long {text:?}"));
+            }
+        }
+    }
+    found
+}
+
+#[test]
+fn no_short_request_takes_much_memory() {
+    let messages = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/messages.txt")).unwrap();
+    let node = node();
+    let mut served = Raw::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default()).api_keys;
+    // What the others name is there until they are through.
+    served.sort_by_key(|key| {
+        [ApiKey::OffsetDelete, ApiKey::DeleteGroups, ApiKey::DeleteTopics].iter().position(|last| last.number() == key.api_key)
+    });
+    let mut found = Vec::new();
+    for key in served {
+        let api = ApiKey::try_from(key.api_key).unwrap();
+        let (_, message) = messages.split_once(&format!("\n{} {} ", key.api_key, api.name())).expect(api.name());
+        let request = message.split_once("\n>").unwrap().1.split_once("\n<").unwrap().0;
+        for version in BTreeSet::from([key.min_version.max(api.versions().0), key.max_version]) {
+            found.extend(costly(&node, api, version, request));
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
