@@ -117,6 +117,35 @@ fn a_request_that_waits_holds_back_those_behind_it_and_no_others() {
 }
 
 #[test]
+fn a_session_hears_of_a_partition_that_it_has_long_had_nothing_from() {
+    let node = Node::start();
+    let (mut raw, mut other) = (Raw::connect(node.address()).unwrap(), Raw::connect(node.address()).unwrap());
+    with_topic(&mut raw, "t");
+    let session_id = raw.call(11, &FetchRequest { session_epoch: 0, ..fetch("t", 0, 1, 0) }).session_id;
+    let mut epochs = 1..;
+    let mut next = |request| FetchRequest { session_id, session_epoch: epochs.next().unwrap(), ..request };
+    let unchanged = |min_bytes, max_wait_ms| FetchRequest { topics: Vec::new(), ..fetch("t", 0, min_bytes, max_wait_ms) };
+    let mut write = || other.call(7, &produce("t", 1, batch(1, 100)));
+    // Between two requests; and what is not taken is offered again.
+    assert!(raw.call(11, &next(unchanged(1, 0))).responses.is_empty());
+    write();
+    for _ in 0..3 {
+        assert_eq!(unstamped(&records(&raw.call(11, &next(unchanged(1, 0))))).len(), 1);
+    }
+    // While one waits, for more than the first change brings. The answer before it leaves when it does.
+    raw.send_together(11, &[next(fetch("t", 1, 1, 0)), next(unchanged(250, i32::MAX))]).unwrap();
+    assert!(raw.read::<FetchRequest>(11).unwrap().unwrap().1.responses.is_empty());
+    write();
+    write();
+    assert_eq!(unstamped(&records(&raw.read::<FetchRequest>(11).unwrap().unwrap().1)).len(), 2);
+    // Nobody waits on in a session that has ended.
+    raw.send_together(11, &[next(fetch("t", 3, 1, 0)), next(unchanged(1, i32::MAX))]).unwrap();
+    raw.read::<FetchRequest>(11).unwrap().unwrap();
+    other.call(11, &FetchRequest { session_id, session_epoch: -1, ..unchanged(1, 0) });
+    assert!(raw.read::<FetchRequest>(11).unwrap().unwrap().1.responses.is_empty());
+}
+
+#[test]
 fn a_fetch_does_not_wait_for_more_than_it_can_get() {
     let node = Node::start();
     let mut raw = Raw::connect(node.address()).unwrap();

@@ -163,7 +163,7 @@ fn no_short_request_takes_much_memory() {
     let mut found = Vec::new();
     for key in served {
         let api = ApiKey::try_from(key.api_key).unwrap();
-        let (_, message) = messages.split_once(&format!("\n{} {} ", key.api_key, api.name())).expect(api.name());
+        let (_, message) = messages.split_once(&format!("\n{} {} ", key.api_key, api.name())).expect("is written down");
         let request = message.split_once("\n>").unwrap().1.split_once("\n<").unwrap().0;
         for version in BTreeSet::from([key.min_version.max(api.versions().0), key.max_version]) {
             found.extend(costly(&node, api, version, request));

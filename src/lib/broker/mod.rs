@@ -38,6 +38,7 @@ mod to_wire;
 mod turn;
 mod txn;
 mod verify;
+mod watch;
 
 pub use context::Context;
 pub use coordinators::Unavailable;

@@ -20,6 +20,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition,
 use crate::wire::records::ProducerStamp;
 
 use super::replication::{IsrProposal, IsrProposals};
+use super::watch::{Watch, Watches};
 
 mod ask;
 mod throttled;
@@ -48,9 +49,9 @@ struct State {
     log: Option<Log>,
     replica: Replica,
     /// Consumers' fetches that wait for committed records.
-    fetches: Vec<Arc<Notify>>,
+    fetches: Watches,
     /// Replicas' fetches that wait for any.
-    copies: Vec<Arc<Notify>>,
+    copies: Watches,
     /// Producers that wait for replicas.
     producers: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
     tickets: u64,
@@ -213,7 +214,7 @@ impl Partition {
     pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>) -> Partition {
         let rules = log.config().rules(true);
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
-        let (fetches, copies, effects) = (Vec::new(), Vec::new(), Vec::new());
+        let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
         let state = State {
             log: Some(log),
             replica,
@@ -486,20 +487,13 @@ impl Partition {
         Ok(got)
     }
 
-    /// Has `wake` called whenever there may be more to read for that reader, until [`Partition::unwatch`].
-    pub fn watch(&self, by: Reader, wake: &Arc<Notify>) {
+    /// Tells `watch` whenever that reader may get another answer than before, for as long as somebody holds it.
+    pub(super) fn watch(&self, by: Reader, watch: &Arc<Watch>) {
         let mut state = self.lock();
         match by {
-            Reader::Consumer | Reader::Claims(_) => state.fetches.push(Arc::clone(wake)),
-            Reader::Replica(_) => state.copies.push(Arc::clone(wake)),
+            Reader::Consumer | Reader::Claims(_) => state.fetches.add(watch),
+            Reader::Replica(_) => state.copies.add(watch),
         }
-    }
-
-    /// Ends [`Partition::watch`].
-    pub fn unwatch(&self, wake: &Arc<Notify>) {
-        let mut state = self.lock();
-        state.fetches.retain(|other| !Arc::ptr_eq(other, wake));
-        state.copies.retain(|other| !Arc::ptr_eq(other, wake));
     }
 
     /// Who leads, and since which epoch.
@@ -674,9 +668,10 @@ impl State {
                     if let Some(log) = &mut self.log {
                         log.settle_txns(to);
                     }
+                    self.copies.mark();
                     match self.has_gathered() {
                         true => self.due.fetches = true,
-                        false => self.wake_fetches(),
+                        false => self.fetches.wake(),
                     }
                 }
                 Effect::Complete { ticket, outcome } => {
@@ -693,7 +688,7 @@ impl State {
                     // A full disk delays it until the leader's start moves again; the segments below go by this node's own retention.
                     let _ = self.log.as_mut().map(|log| log.advance_start(to));
                 }
-                Effect::LowWatermarkMoved => self.wake_fetches(),
+                Effect::LowWatermarkMoved => self.fetches.wake(),
             }
         }
         self.effects = effects;
@@ -710,25 +705,17 @@ impl State {
         }
         let Due { fetches, copies } = std::mem::take(&mut self.due);
         if fetches {
-            self.wake_fetches();
+            self.fetches.wake();
         }
         if copies {
-            self.wake_copies();
+            self.copies.wake();
         }
         Ok(())
     }
 
-    fn wake(&self) {
-        self.wake_fetches();
-        self.wake_copies();
-    }
-
-    fn wake_fetches(&self) {
-        self.fetches.iter().for_each(|wake| wake.notify_one());
-    }
-
-    fn wake_copies(&self) {
-        self.copies.iter().for_each(|wake| wake.notify_one());
+    fn wake(&mut self) {
+        self.fetches.wake();
+        self.copies.wake();
     }
 
     /// Tells the core where a follower's log ends after batches were added to it; it ended at `before`.

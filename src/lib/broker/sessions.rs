@@ -1,5 +1,8 @@
 //! Fetch sessions (KIP-227): what a client asked for before, so that it need not ask again, and what it was told, so that it need not be
 //! told again. A pure cache: time is an argument. Must never know partitions or sockets.
+//!
+//! A partition that had nothing for its reader is set aside as idle, and requests leave it out until its watch sees a change or the client names
+//! it: a fetch costs what has changed, however many partitions its session has.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,6 +10,8 @@ use std::sync::Arc;
 use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::types::{Tick, TopicId};
 use crate::wire::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartition};
+
+use super::watch::{Waiter, Watch};
 
 /// How a request names a topic: by id from version 13 on. One session keeps to one way.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,13 +22,36 @@ pub enum TopicRef {
     Id(TopicId),
 }
 
-/// What one Fetch request is about, its session's partitions included.
-#[derive(Debug, PartialEq)]
+/// What one Fetch request is about, its session's partitions included, but for the idle ones.
+#[derive(Debug)]
 pub struct FetchContext {
     /// Which kind of answer it gets.
     pub kind: FetchKind,
     /// The partitions, in the order in which they are to be read.
     pub wanted: Vec<(TopicRef, RequestPartition)>,
+    /// What an incremental request has of its session.
+    pub round: Option<Round>,
+}
+
+impl FetchContext {
+    /// One that is about these partitions and no others.
+    pub fn whole(kind: FetchKind, wanted: Vec<(TopicRef, RequestPartition)>) -> FetchContext {
+        FetchContext { kind, wanted, round: None }
+    }
+}
+
+/// One incremental request, from its arrival to its answer.
+#[derive(Debug)]
+pub struct Round {
+    id: i32,
+    /// The epoch that the session expects next.
+    epoch: i32,
+    /// Is woken by every partition of the session.
+    pub waiter: Arc<Waiter>,
+    /// One for each partition wanted, in order, to be given to it before it is first read.
+    pub watches: Vec<Arc<Watch>>,
+    /// Whether idle partitions were left out.
+    pub has_idle: bool,
 }
 
 /// The kinds of a Fetch request.
@@ -73,6 +101,9 @@ const FINAL_EPOCH: i32 = -1;
 const INITIAL_EPOCH: i32 = 0;
 /// A session that was not used for this long gives way to any other (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const IDLE_MS: u64 = 120_000;
+/// After so many milliseconds a request reads idle partitions too. That is how their leader hears that a replica is still there, and a client of
+/// what wakes nobody: rights that are gone, records that were too old.
+const READ_ALL_MS: u64 = 250;
 
 /// The sessions of one node.
 #[derive(Debug)]
@@ -90,7 +121,20 @@ struct Session {
     used: Tick,
     next_place: u64,
     places: BTreeMap<(TopicRef, i32), u64>,
+    /// Those that requests read, by place.
     partitions: BTreeMap<u64, Remembered>,
+    /// The others. The number of a watch is its partition's place.
+    idle: BTreeMap<u64, (Remembered, Arc<Watch>)>,
+    /// When a request last read all of them.
+    read_all: Tick,
+    waiter: Arc<Waiter>,
+}
+
+/// A request that waits would not hear of idle partitions any more.
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.waiter.wake();
+    }
 }
 
 /// One partition of a session, at its place in the order of reading.
@@ -100,6 +144,12 @@ struct Remembered {
     asked: RequestPartition,
     /// High watermark and log start as last told; `None` where the next answer must name it whatever they are.
     told: Option<(i64, i64)>,
+}
+
+impl Remembered {
+    fn wanted(&self) -> (TopicRef, RequestPartition) {
+        (self.topic.clone(), self.asked.clone())
+    }
 }
 
 impl FetchSessions {
@@ -123,11 +173,11 @@ impl FetchSessions {
         match request.session_epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchContext { kind: FetchKind::Sessionless, wanted: FetchSessions::wanted(request, by_id) })
+                Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(request, by_id)))
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchContext { kind: FetchKind::Full, wanted: FetchSessions::wanted(request, by_id) })
+                Ok(FetchContext::whole(FetchKind::Full, FetchSessions::wanted(request, by_id)))
             }
             _ => self.open_incremental(now, request, by_id),
         }
@@ -153,7 +203,7 @@ impl FetchSessions {
             return Err(SessionError::TopicForm { id });
         }
         let added = FetchSessions::wanted(request, by_id);
-        let (grows, is_sound) = (!added.is_empty(), is_sound(&added));
+        let (count_before, is_sound) = (session.places.len(), is_sound(&added));
         for (topic, partition) in added {
             session.remember(topic, partition);
         }
@@ -163,18 +213,49 @@ impl FetchSessions {
                 session.forget(&name, partition);
             }
         }
-        if session.partitions.is_empty() {
+        if session.places.is_empty() {
             self.sessions.remove(&id);
-            return Ok(FetchContext { kind: FetchKind::Sessionless, wanted: Vec::new() });
+            return Ok(FetchContext::whole(FetchKind::Sessionless, Vec::new()));
         }
         session.used = now;
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
-        let wanted = session.partitions.values().map(|partition| (partition.topic.clone(), partition.asked.clone())).collect();
+        let (context, grows) = (session.begin_round(now, id, request.max_wait_ms), count_before < session.places.len());
         if !is_sound || (grows && FETCH_SESSION_PARTITIONS_MAX < self.partitions_count()) {
             // This request is served yet; the next one starts over.
             self.sessions.remove(&id);
         }
-        Ok(FetchContext { kind: FetchKind::Incremental { id }, wanted })
+        Ok(context)
+    }
+
+    /// The session, unless it has ended or a later request has it.
+    fn session_of(&mut self, round: &Round) -> Option<&mut Session> {
+        self.sessions.get_mut(&round.id).filter(|session| session.epoch == round.epoch)
+    }
+
+    /// Adds to what a waiting request wants the idle partitions that have changed. Returns whether the session is still that request's.
+    pub fn add_changed(&mut self, round: &mut Round, wanted: &mut Vec<(TopicRef, RequestPartition)>) -> bool {
+        let Some(session) = self.session_of(round) else { return false };
+        for place in session.waiter.take_changed() {
+            if let Some((partition, watch)) = session.take_up(place) {
+                wanted.push(partition.wanted());
+                round.watches.push(watch);
+            }
+        }
+        true
+    }
+
+    /// Sets aside those of a finished request's partitions that had nothing more for the reader, as `are_drained` says for each, and have not
+    /// changed since it came.
+    pub fn set_aside(&mut self, round: Round, are_drained: impl IntoIterator<Item = bool>) {
+        let Some(session) = self.session_of(&round) else { return };
+        for (watch, is_drained) in round.watches.into_iter().zip(are_drained) {
+            if is_drained
+                && !watch.has_changed()
+                && let Some(partition) = session.partitions.remove(&watch.number())
+            {
+                session.idle.insert(watch.number(), (partition, watch));
+            }
+        }
     }
 
     /// Ends a request: starts or brings forward its session, and leaves out of the answers what the client knows.
@@ -211,8 +292,18 @@ impl FetchSessions {
             return 0;
         }
         let by_id = asked.iter().any(|(topic, _)| matches!(topic, TopicRef::Id(_)));
-        let (places, partitions) = (BTreeMap::new(), BTreeMap::new());
-        let mut session = Session { epoch: INITIAL_EPOCH + 1, by_id, by_replica, used: now, next_place: 0, places, partitions };
+        let mut session = Session {
+            epoch: INITIAL_EPOCH + 1,
+            by_id,
+            by_replica,
+            used: now,
+            next_place: 0,
+            places: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            idle: BTreeMap::new(),
+            read_all: now,
+            waiter: Arc::default(),
+        };
         for (topic, partition) in asked {
             session.remember(topic, partition);
         }
@@ -225,7 +316,7 @@ impl FetchSessions {
     }
 
     fn partitions_count(&self) -> usize {
-        self.sessions.values().map(|session| session.partitions.len()).sum()
+        self.sessions.values().map(|session| session.places.len()).sum()
     }
 
     /// Whether there is room for one more of this worth, if need be in place of an idle session, or of one that is worth less.
@@ -261,13 +352,38 @@ impl FetchSessions {
 impl Session {
     /// What counts where not all sessions have room: replicas first, then how much asking is saved (Kafka's `EvictableKey`).
     fn worth(&self) -> (bool, usize) {
-        (self.by_replica, self.partitions.len())
+        (self.by_replica, self.places.len())
+    }
+
+    /// What the request is about that has just come.
+    fn begin_round(&mut self, now: Tick, id: i32, wait_ms: i32) -> FetchContext {
+        // Operators keep a replica's wait well below the lag that it may have, however short that is.
+        let read_all_ms = if self.by_replica { READ_ALL_MS.min(u64::try_from(wait_ms / 2).unwrap_or(0)) } else { READ_ALL_MS };
+        let mut places = self.waiter.take_changed();
+        if read_all_ms <= now.ms_since(self.read_all) {
+            self.read_all = now;
+            places.extend(self.idle.keys());
+        }
+        for place in places {
+            self.take_up(place);
+        }
+        let watches = self.partitions.keys().map(|place| self.waiter.watch(*place)).collect();
+        let round = Round { id, epoch: self.epoch, waiter: Arc::clone(&self.waiter), watches, has_idle: !self.idle.is_empty() };
+        let wanted = self.partitions.values().map(Remembered::wanted).collect();
+        FetchContext { kind: FetchKind::Incremental { id }, wanted, round: Some(round) }
+    }
+
+    /// Has requests read the partition at that place again, if it was idle.
+    fn take_up(&mut self, place: u64) -> Option<(&Remembered, Arc<Watch>)> {
+        let (partition, watch) = self.idle.remove(&place)?;
+        Some((self.partitions.entry(place).or_insert(partition), watch))
     }
 
     /// Adds a partition at the end of the order, or changes what is asked of one that is there.
     fn remember(&mut self, topic: TopicRef, asked: RequestPartition) {
         let key = (topic, asked.partition);
-        match self.places.get(&key).and_then(|place| self.partitions.get_mut(place)) {
+        let place = self.places.get(&key).copied().inspect(|place| _ = self.take_up(*place));
+        match place.and_then(|place| self.partitions.get_mut(&place)) {
             Some(partition) => partition.asked = asked,
             None => {
                 let topic = key.0.clone();
@@ -281,6 +397,7 @@ impl Session {
     fn forget(&mut self, topic: &TopicRef, partition: i32) {
         if let Some(place) = self.places.remove(&(topic.clone(), partition)) {
             self.partitions.remove(&place);
+            self.idle.remove(&place);
         }
     }
 
@@ -324,6 +441,7 @@ fn has_records(answer: &ResponsePartition) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::watch::Watches;
     use super::*;
     use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestTopic};
     use crate::wire::codec::Records;
@@ -397,6 +515,81 @@ mod tests {
         assert_eq!(order, [1, 2, 0]);
     }
 
+    /// A session of three partitions that never have records.
+    struct Drained {
+        sessions: FetchSessions,
+        id: i32,
+        epoch: i32,
+        partitions: [Watches; 3],
+    }
+
+    impl Drained {
+        fn new() -> Drained {
+            let mut sessions = FetchSessions::new(10, 1);
+            let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[0; 3], &[]).expect("starts");
+            let mut drained = Drained { sessions, id, epoch: 0, partitions: Default::default() };
+            assert_eq!(drained.read(T0, &[]), [0, 1, 2]);
+            drained
+        }
+
+        fn open(&mut self, now: Tick, named: &[(i32, i64)]) -> (Round, Vec<(TopicRef, RequestPartition)>) {
+            self.epoch += 1;
+            let context = self.sessions.open(now, &mut request(self.id, self.epoch, named), false).expect("goes on");
+            let round = context.round.expect("is incremental");
+            for ((_, asked), watch) in context.wanted.iter().zip(&round.watches) {
+                self.partitions[asked.partition as usize].add(watch);
+            }
+            (round, context.wanted)
+        }
+
+        /// The partitions that one request reads.
+        fn read(&mut self, now: Tick, named: &[(i32, i64)]) -> Vec<i32> {
+            let (round, wanted) = self.open(now, named);
+            self.sessions.set_aside(round, [true; 3]);
+            wanted.iter().map(|(_, asked)| asked.partition).collect()
+        }
+    }
+
+    #[test]
+    fn idle_partitions_are_read_when_they_change_when_they_are_named_and_now_and_then() {
+        let mut session = Drained::new();
+        assert!(session.read(T0, &[]).is_empty());
+        session.partitions[2].mark();
+        assert_eq!(session.read(T0, &[(0, 7)]), [0, 2]);
+        assert!(session.read(T0.plus_ms(READ_ALL_MS - 1), &[]).is_empty());
+        assert_eq!(session.read(T0.plus_ms(READ_ALL_MS), &[]), [0, 1, 2]);
+        assert!(session.read(T0.plus_ms(READ_ALL_MS), &[]).is_empty());
+    }
+
+    #[test]
+    fn a_replica_that_waits_shortly_is_heard_of_as_often() {
+        let Drained { mut sessions, id, .. } = Drained::new();
+        sessions.sessions.get_mut(&id).expect("is there").by_replica = true;
+        let context = sessions.open(T0.plus_ms(10), &mut FetchRequest { max_wait_ms: 20, ..request(id, 2, &[]) }, false);
+        assert_eq!(context.expect("goes on").wanted.len(), 3);
+    }
+
+    #[test]
+    fn what_changes_while_a_request_waits_is_read_by_it_and_by_the_next() {
+        let mut session = Drained::new();
+        let (mut round, mut wanted) = session.open(T0, &[(0, 0)]);
+        session.partitions[..2].iter_mut().for_each(Watches::wake);
+        assert!(session.sessions.add_changed(&mut round, &mut wanted));
+        assert_eq!(wanted.iter().map(|(_, asked)| asked.partition).collect::<Vec<_>>(), [0, 1]);
+        session.sessions.set_aside(round, [true; 2]);
+        assert_eq!(session.read(T0, &[]), [0, 1]);
+    }
+
+    #[test]
+    fn a_request_that_was_overtaken_sets_nothing_aside() {
+        let mut session = Drained::new();
+        let (mut early, mut wanted) = session.open(T0, &[(0, 9)]);
+        session.open(T0, &[(0, 0)]);
+        assert!(!session.sessions.add_changed(&mut early, &mut wanted));
+        session.sessions.set_aside(early, [true]);
+        assert_eq!(session.read(T0, &[]), [0]);
+    }
+
     #[test]
     fn what_cannot_go_on() {
         let mut sessions = FetchSessions::new(10, 1);
@@ -405,7 +598,7 @@ mod tests {
         assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), wrong(2));
         assert_eq!(fetch(&mut sessions, request(id, -2, &[]), &[0], &[]), wrong(-2));
         assert_eq!(fetch(&mut sessions, request(0, 5, &[]), &[0], &[]), Err(SessionError::NotFound { id: 0 }));
-        assert_eq!(sessions.open(T0, &mut request(id, 1, &[]), true), Err(SessionError::TopicForm { id }));
+        assert_eq!(sessions.open(T0, &mut request(id, 1, &[]), true).err(), Some(SessionError::TopicForm { id }));
         assert_eq!(fetch(&mut sessions, request(id, -1, &[]), &[0], &[]), Ok((0, vec![])), "closed");
         assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[0], &[]), Err(SessionError::NotFound { id }));
     }
@@ -445,7 +638,7 @@ mod tests {
         assert!(0 < first && second == 0, "the second has no room");
         let small = start(&mut sessions, request(0, 0, &[(0, 0)]));
         assert!(sessions.open(T0, &mut request(small, 1, &many), false).is_ok());
-        assert_eq!(sessions.open(T0, &mut request(small, 2, &[]), false), Err(SessionError::NotFound { id: small }));
+        assert_eq!(sessions.open(T0, &mut request(small, 2, &[]), false).err(), Some(SessionError::NotFound { id: small }));
         let mut long = request(0, 0, &[(0, 0)]);
         long.topics[0].topic = "x".repeat(TOPIC_NAME_LEN_MAX + 1);
         assert_eq!(start(&mut sessions, long), 0, "no topic has such a name");

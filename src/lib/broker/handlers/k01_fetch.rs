@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Notify;
-
 use crate::access::AclOperation;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{FileSlice, SENDFILE_BYTES_MIN, Uncached};
@@ -25,8 +23,9 @@ use super::super::partition::{Copying, Isolation, Look, Partition, PartitionRead
 use super::super::partitions::Table;
 use super::super::replication::Parked;
 use super::super::rights::On;
-use super::super::sessions::{FetchContext, FetchSessions, TopicRef};
+use super::super::sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
 use super::super::to_wire;
+use super::super::watch::{Waiter, Watch};
 use super::{elsewhere, leader_endpoints};
 
 /// First version that names topics by id.
@@ -104,12 +103,19 @@ enum Part {
     Nearer(Box<ReadGot>, BrokerId),
 }
 
+impl Part {
+    /// Whether the reader has all that there is for it.
+    fn is_drained(&self) -> bool {
+        matches!(self, Part::Got(got) if got.slice.is_none() && !got.has_more && got.diverging.is_none())
+    }
+}
+
 /// Answers what can be answered at once.
 pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step<FetchResponse> {
     let by_id = TOPIC_ID_VERSION <= version;
     let now = cx.node.clock().tick();
     let context = if FetchSessions::is_sessionless(&request) {
-        Ok(FetchContext { kind: super::super::sessions::FetchKind::Sessionless, wanted: FetchSessions::wanted(&mut request, by_id) })
+        Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(&mut request, by_id)))
     } else {
         cx.node.with_fetch_sessions(|sessions| sessions.open(now, &mut request, by_id))
     };
@@ -143,7 +149,9 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     {
         cx.node.partitions.replication().parked.release(id);
     }
-    let tried = fetch.attempt(&cx.node.partitions.table());
+    let table = cx.node.partitions.table();
+    fetch.watch_each(&table);
+    let tried = fetch.attempt(&table);
     let waits = 0 < request.max_wait_ms && tried.hopeful && !tried.urgent && tried.bytes_len < fetch.bytes_min;
     if !waits && tried.on_disk.is_empty() {
         return Step::Done(fetch.answer(tried));
@@ -234,7 +242,8 @@ impl Fetch {
     fn attempt(&self, table: &Table) -> Tried {
         let wanted = &self.context.wanted;
         let parts = Vec::with_capacity(wanted.len());
-        let mut tried = Tried { parts, bytes_len: 0, urgent: false, hopeful: false, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
+        let hopeful = self.context.round.as_ref().is_some_and(|round| round.has_idle);
+        let mut tried = Tried { parts, bytes_len: 0, urgent: false, hopeful, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
         let throttle = self.throttle();
         for (topic, asked) in wanted {
             let mut is_throttled = false;
@@ -340,21 +349,40 @@ impl Fetch {
         }
     }
 
+    /// Has each partition of a session tell of its changes from now on.
+    fn watch_each(&self, table: &Table) {
+        let Some(round) = &self.context.round else { return };
+        for ((topic, asked), watch) in self.context.wanted.iter().zip(&round.watches) {
+            match self.find(table, topic, asked.partition) {
+                Ok(partition) => partition.watch(self.by, watch),
+                // It may be there at a later look, and must not be taken for one that is watched.
+                Err(_) => watch.mark(),
+            }
+        }
+    }
+
+    /// Has all partitions of a request without a session wake it, until the watch is dropped.
+    fn watch_all(&self, waiter: &Arc<Waiter>) -> Arc<Watch> {
+        let (table, watch) = (self.cx.node.partitions.table(), waiter.watch(0));
+        let watched = once_each(self.context.wanted.iter().filter_map(|(topic, asked)| self.find(&table, topic, asked.partition).ok()));
+        watched.iter().for_each(|partition| partition.watch(self.by, &watch));
+        watch
+    }
+
     /// Tries again whenever there may be more, and answers what there is at the deadline.
     async fn wait(mut self, deadline: Tick) -> Answer<FetchResponse> {
-        let wake = Arc::new(Notify::new());
+        let waiter = self.context.round.as_ref().map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
         let (cx, mut parked) = (Arc::clone(&self.cx), None);
         if let Reader::Replica(copying) = &mut self.by {
             copying.look = Look::Again;
-            parked = Some(cx.node.partitions.replication().parked.park(copying.id, &wake));
+            parked = Some(cx.node.partitions.replication().parked.park(copying.id, &waiter));
         }
-        let table = self.cx.node.partitions.table();
-        let watched = once_each(self.context.wanted.iter().filter_map(|(topic, asked)| self.find(&table, topic, asked.partition).ok()));
-        watched.iter().for_each(|partition| partition.watch(self.by, &wake));
-        let watching = Watching { wake: &wake, partitions: watched };
+        let _watch = self.context.round.is_none().then(|| self.watch_all(&waiter));
         let timer = tokio::time::sleep(Duration::from_millis(deadline.ms_since(self.cx.node.clock().tick())));
         let mut timer = std::pin::pin!(timer);
         loop {
+            let FetchContext { round, wanted, .. } = &mut self.context;
+            let may_wait = round.as_mut().is_none_or(|round| cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, wanted)));
             // Watching began before this look, so nothing that comes after it is missed.
             let tried = self.attempt(&self.cx.node.partitions.table());
             if !tried.on_disk.is_empty() {
@@ -363,14 +391,13 @@ impl Fetch {
                 self.loads_count += 1;
                 continue;
             }
-            let is_released = parked.as_ref().is_some_and(Parked::is_released);
+            let is_released = !may_wait || parked.as_ref().is_some_and(Parked::is_released);
             if !tried.hopeful || tried.urgent || self.bytes_min <= tried.bytes_len || timer.is_elapsed() || is_released {
-                drop(watching);
                 drop(parked);
                 return self.answer(tried);
             }
             tokio::select! {
-                () = wake.notified() => (),
+                () = waiter.woken() => (),
                 () = &mut timer => (),
             }
         }
@@ -382,7 +409,8 @@ impl Fetch {
         {
             self.cx.node.partitions.replication().given.take(self.cx.node.clock().tick(), rate, tried.throttled_len);
         }
-        let FetchContext { kind, wanted } = self.context;
+        let FetchContext { kind, wanted, round } = self.context;
+        let round = round.map(|round| (round, tried.parts.iter().map(Part::is_drained).collect::<Vec<_>>()));
         let (mut slices, mut copied) = (Vec::new(), 0);
         let mut answers = Vec::with_capacity(wanted.len());
         let mut leaders = BTreeSet::new();
@@ -392,10 +420,16 @@ impl Fetch {
             answers.push((topic.clone(), answer));
         }
         let session_id = match kind {
-            super::super::sessions::FetchKind::Sessionless => 0,
+            FetchKind::Sessionless => 0,
             _ => {
                 let (now, by_replica) = (self.cx.node.clock().tick(), matches!(self.by, Reader::Replica(_)));
-                self.cx.node.with_fetch_sessions(|sessions| sessions.finish(now, kind, by_replica, wanted, &mut answers))
+                self.cx.node.with_fetch_sessions(|sessions| {
+                    let id = sessions.finish(now, kind, by_replica, wanted, &mut answers);
+                    if let Some((round, are_drained)) = round {
+                        sessions.set_aside(round, are_drained);
+                    }
+                    id
+                })
             }
         };
         let mut responses = Vec::new();
@@ -415,18 +449,6 @@ fn once_each<'a, T>(partitions: impl Iterator<Item = &'a Arc<T>>) -> Vec<&'a Arc
     partitions.sort_unstable_by_key(|partition| Arc::as_ptr(partition));
     partitions.dedup_by(|a, b| Arc::ptr_eq(a, b));
     partitions
-}
-
-/// Partitions that wake a waiting fetch, until this is dropped: also when the connection ends meanwhile.
-struct Watching<'a> {
-    wake: &'a Arc<Notify>,
-    partitions: Vec<&'a Arc<Partition>>,
-}
-
-impl Drop for Watching<'_> {
-    fn drop(&mut self) {
-        self.partitions.iter().for_each(|partition| partition.unwatch(self.wake));
-    }
 }
 
 fn partition_answer(version: i16, index: i32, part: Part, slices: &mut Vec<FileSlice>, copied: &mut usize) -> ResponsePartition {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::access::AclOperation;
@@ -18,6 +17,7 @@ use super::super::partition::{DeleteRecordsError, Partition, Reader};
 use super::super::partitions::Topic;
 use super::super::rights::On;
 use super::super::to_wire;
+use super::super::watch::Waiter;
 
 /// The offset that stands for everything that is committed.
 const HIGH_WATERMARK: i64 = -1;
@@ -54,30 +54,17 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
 
 /// Waits until the log begins at `start` or later on every replica.
 async fn wait(partition: &Arc<Partition>, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
-    let wake = Arc::new(Notify::new());
-    let watching = Watching { partition, wake: &wake };
-    partition.watch(Reader::Consumer, &wake);
+    let waiter = Arc::<Waiter>::default();
+    let watch = waiter.watch(0);
+    partition.watch(Reader::Consumer, &watch);
     loop {
         let low = partition.low_watermark().map_err(|error| to_wire::delete_records(&error))?;
         if let Some(low) = low.filter(|low| start <= *low) {
-            drop(watching);
             return Ok(low);
         }
-        if tokio::time::timeout_at(deadline, wake.notified()).await.is_err() {
+        if tokio::time::timeout_at(deadline, waiter.woken()).await.is_err() {
             return Err(ErrorCode::RequestTimedOut);
         }
-    }
-}
-
-/// Ends the watch also where the connection ends meanwhile.
-struct Watching<'a> {
-    partition: &'a Partition,
-    wake: &'a Arc<Notify>,
-}
-
-impl Drop for Watching<'_> {
-    fn drop(&mut self) {
-        self.partition.unwatch(self.wake);
     }
 }
 

@@ -55,8 +55,6 @@ impl Inbox {
 /// A partition that is copied.
 struct Followed {
     partition: Arc<Partition>,
-    /// Not asked for before this.
-    rests: Option<Tick>,
     /// How long the last rest was, in milliseconds; 0 since the last success.
     rest_ms: u64,
 }
@@ -67,6 +65,8 @@ pub(super) struct Fetcher {
     leader: BrokerId,
     inbox: Arc<Inbox>,
     followed: BTreeMap<Key, Followed>,
+    /// Partitions that are not asked for before then.
+    rests: BTreeMap<Key, Tick>,
     /// What is asked for at present; partitions that rest are not in it.
     wanted: BTreeMap<Key, Asked>,
     /// Partitions whose place in `wanted` may differ from what the leader was told.
@@ -77,7 +77,7 @@ pub(super) struct Fetcher {
 impl Fetcher {
     pub(super) fn new(node: Arc<Node>, leader: BrokerId, inbox: Arc<Inbox>) -> Fetcher {
         let (followed, wanted, changed) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        Fetcher { node, leader, inbox, followed, wanted, changed, session: Session::default() }
+        Fetcher { node, leader, inbox, followed, rests: BTreeMap::new(), wanted, changed, session: Session::default() }
     }
 
     /// Copies until it is dropped.
@@ -125,7 +125,7 @@ impl Fetcher {
     }
 
     fn next_rest(&self) -> Option<Tick> {
-        self.followed.values().filter_map(|followed| followed.rests).min()
+        self.rests.values().copied().min()
     }
 
     /// Waits for a change of what is followed, or until then.
@@ -145,11 +145,10 @@ impl Fetcher {
         let mut fresh = BTreeSet::new();
         for partition in self.inbox.take() {
             let key = (partition.topic_id(), partition.tp().partition);
-            self.followed.insert(key, Followed { partition, rests: None, rest_ms: 0 });
+            self.followed.insert(key, Followed { partition, rest_ms: 0 });
             fresh.insert(key);
         }
-        let over = |followed: &Followed| followed.rests.is_some_and(|until| until <= now);
-        fresh.extend(self.followed.iter().filter(|(_, followed)| over(followed)).map(|(key, _)| *key));
+        fresh.extend(self.rests.iter().filter(|(_, until)| **until <= now).map(|(key, _)| *key));
         fresh.retain(|key| self.ask(*key));
         self.hold_back(now);
         fresh.retain(|key| self.wanted.contains_key(key));
@@ -161,11 +160,11 @@ impl Fetcher {
         let Some(rate) = self.node.settings().follower_throttle_rate else { return };
         let Some(until) = self.node.partitions.replication().taken.pause(now, rate) else { return };
         let me = self.node.id();
-        for (key, followed) in &mut self.followed {
+        for (key, followed) in &self.followed {
             if self.wanted.contains_key(key) && followed.partition.is_throttled(me, me) {
                 self.wanted.remove(key);
                 self.changed.insert(*key);
-                followed.rests = Some(until);
+                self.rests.insert(*key, until);
             }
         }
     }
@@ -184,8 +183,8 @@ impl Fetcher {
     /// Notes what is to be asked of a partition now, which ends its rest, or lets go of it if this node does not follow it here any more.
     fn ask(&mut self, key: Key) -> bool {
         self.changed.insert(key);
-        let Some(followed) = self.followed.get_mut(&key) else { return false };
-        followed.rests = None;
+        self.rests.remove(&key);
+        let Some(followed) = self.followed.get(&key) else { return false };
         match followed.partition.copy_ask().filter(|(ask, _)| ask.leader == self.leader) {
             Some((ask, log_start)) => {
                 self.wanted.insert(key, Asked { ask, log_start });
@@ -206,7 +205,7 @@ impl Fetcher {
         self.changed.insert(key);
         if let Some(followed) = self.followed.get_mut(&key) {
             followed.rest_ms = (followed.rest_ms * 2).clamp(REST_MS_MIN, most);
-            followed.rests = Some(now.plus_ms(followed.rest_ms));
+            self.rests.insert(key, now.plus_ms(followed.rest_ms));
         }
     }
 

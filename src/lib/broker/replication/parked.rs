@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::Notify;
-
 use crate::types::BrokerId;
+
+use super::super::watch::Waiter;
 
 /// Fetches that wait.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub struct ParkedCopies {
 
 #[derive(Debug)]
 struct Waiting {
-    wake: Arc<Notify>,
+    waiter: Arc<Waiter>,
     is_released: AtomicBool,
 }
 
@@ -34,8 +34,8 @@ impl ParkedCopies {
     }
 
     /// Notes a fetch of that node, which is woken when it is let go.
-    pub fn park(&self, by: BrokerId, wake: &Arc<Notify>) -> Parked<'_> {
-        let waiting = Arc::new(Waiting { wake: Arc::clone(wake), is_released: AtomicBool::new(false) });
+    pub fn park(&self, by: BrokerId, waiter: &Arc<Waiter>) -> Parked<'_> {
+        let waiting = Arc::new(Waiting { waiter: Arc::clone(waiter), is_released: AtomicBool::new(false) });
         self.lock().entry(by).or_default().push(Arc::clone(&waiting));
         Parked { copies: self, by, waiting }
     }
@@ -44,7 +44,7 @@ impl ParkedCopies {
     pub fn release(&self, by: BrokerId) {
         for waiting in self.lock().get(&by).into_iter().flatten() {
             waiting.is_released.store(true, Ordering::Release);
-            waiting.wake.notify_one();
+            waiting.waiter.wake();
         }
     }
 }
