@@ -396,7 +396,10 @@ impl Partition {
 
     /// What became of the ISR that this leader proposed.
     pub fn isr_answered(&self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, answer: IsrAnswer) {
-        self.lock().step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer });
+        let mut state = self.lock();
+        state.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer });
+        // Who caught up meanwhile is proposed when its next fetch reads this partition.
+        state.copies.mark();
     }
 
     /// The process of another node is dead.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::access::{Ledger, QuotaKey, Who, Windows};
 use crate::controller::Access;
+use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::types::{Clock, SystemClock, Tick};
 use crate::wire::api::ApiKey;
 
@@ -147,7 +148,8 @@ impl Quotas {
         }
         let (now, mut state) = (cx.node.clock.tick(), self.state());
         for item in items {
-            let count = partitions(&item);
+            // More is never made at once, and what is paid stays paid where the controller does not answer.
+            let count = partitions(&item).min(PARTITIONS_PER_REQUEST_MAX);
             let (pause, paid_count, place) = match state.ledger.mutate(now, who(cx), count, strict) {
                 Ok(pause) => (pause, count, &mut mutations.allowed),
                 Err(pause) => (pause, 0, &mut mutations.refused),

@@ -52,6 +52,8 @@ pub struct Round {
     pub watches: Vec<Arc<Watch>>,
     /// Whether idle partitions were left out.
     pub has_idle: bool,
+    /// When a request last left none out.
+    pub read_all: Tick,
 }
 
 /// The kinds of a Fetch request.
@@ -234,13 +236,18 @@ impl FetchSessions {
 
     /// Adds to what a waiting request wants the idle partitions that have changed. Returns whether the session is still that request's.
     pub fn add_changed(&mut self, round: &mut Round, wanted: &mut Vec<(TopicRef, RequestPartition)>) -> bool {
-        let Some(session) = self.session_of(round) else { return false };
+        let Some(session) = self.session_of(round) else {
+            // What woke this one may have been meant for the later one.
+            round.waiter.wake();
+            return false;
+        };
         for place in session.waiter.take_changed() {
             if let Some((partition, watch)) = session.take_up(place) {
                 wanted.push(partition.wanted());
                 round.watches.push(watch);
             }
         }
+        round.has_idle = !session.idle.is_empty();
         true
     }
 
@@ -360,7 +367,7 @@ impl Session {
         // Operators keep a replica's wait well below the lag that it may have, however short that is.
         let read_all_ms = if self.by_replica { READ_ALL_MS.min(u64::try_from(wait_ms / 2).unwrap_or(0)) } else { READ_ALL_MS };
         let mut places = self.waiter.take_changed();
-        if read_all_ms <= now.ms_since(self.read_all) {
+        if self.idle.is_empty() || read_all_ms <= now.ms_since(self.read_all) {
             self.read_all = now;
             places.extend(self.idle.keys());
         }
@@ -368,7 +375,14 @@ impl Session {
             self.take_up(place);
         }
         let watches = self.partitions.keys().map(|place| self.waiter.watch(*place)).collect();
-        let round = Round { id, epoch: self.epoch, waiter: Arc::clone(&self.waiter), watches, has_idle: !self.idle.is_empty() };
+        let round = Round {
+            id,
+            epoch: self.epoch,
+            waiter: Arc::clone(&self.waiter),
+            watches,
+            has_idle: !self.idle.is_empty(),
+            read_all: self.read_all,
+        };
         let wanted = self.partitions.values().map(Remembered::wanted).collect();
         FetchContext { kind: FetchKind::Incremental { id }, wanted, round: Some(round) }
     }
@@ -578,6 +592,11 @@ mod tests {
         assert_eq!(wanted.iter().map(|(_, asked)| asked.partition).collect::<Vec<_>>(), [0, 1]);
         session.sessions.set_aside(round, [true; 2]);
         assert_eq!(session.read(T0, &[]), [0, 1]);
+        // As when their topic is deleted: nothing is left to wait for.
+        let (mut round, mut wanted) = session.open(T0, &[]);
+        session.partitions.iter_mut().for_each(Watches::wake);
+        assert!(round.has_idle && session.sessions.add_changed(&mut round, &mut wanted));
+        assert!(!round.has_idle);
     }
 
     #[test]

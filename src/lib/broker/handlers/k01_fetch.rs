@@ -156,7 +156,9 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     if !waits && tried.on_disk.is_empty() {
         return Step::Done(fetch.answer(tried));
     }
-    let deadline = now.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    // A replica is heard of in its idle partitions as often as if each of its fetches read them.
+    let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
+    let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
     Step::Later(Box::pin(fetch.wait(deadline)))
 }
 
