@@ -63,7 +63,7 @@ type Found = Vec<(TopicPartition, u64, Result<Offset, ClientError>)>;
 enum Done {
     Refreshed(Result<(), ClientError>),
     Found(Found),
-    Fetched { broker: BrokerId, wanted: BTreeMap<TopicPartition, Wanted>, answer: Result<FetchResponse, ClientError> },
+    Fetched { broker: BrokerId, wanted: Vec<(TopicPartition, Wanted)>, answer: Result<FetchResponse, ClientError> },
 }
 
 impl Reader {
@@ -126,12 +126,11 @@ impl Reader {
                 wake_at = wake_at.min(at);
                 continue;
             }
-            if link.busy || full {
+            if full {
                 continue;
             }
             link.busy = true;
-            let asks: BTreeMap<TopicPartition, Ask> = partitions.iter().map(|(tp, wanted)| (tp.clone(), wanted.ask)).collect();
-            let asked = link.session.ask(&asks);
+            let asked = link.session.ask(partitions.iter().map(|(tp, wanted)| (tp, &wanted.ask)));
             let cap = if asked.by_id { i16::MAX } else { 12 };
             let request = request(&self.board.config, asked);
             let client = self.client.clone();
@@ -147,10 +146,10 @@ impl Reader {
         wake_at
     }
 
-    /// What can be read now, by leader, and whether so much was read ahead that nothing is asked for.
-    fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, BTreeMap<TopicPartition, Wanted>>, bool) {
+    /// What can be read now, in order, by leader that has no fetch in flight, and whether so much was read ahead that nothing is asked for.
+    fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>>, bool) {
         let cluster = self.client.cluster();
-        let mut by_leader: BTreeMap<BrokerId, BTreeMap<TopicPartition, Wanted>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
         let (mut lost, mut reborn) = (Vec::new(), Vec::new());
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
@@ -188,7 +187,7 @@ impl Reader {
                 reading.failed_now(ClientError::NoLeader { tp: tp.clone() });
                 self.refresh_wanted = true;
             }
-            let Some(leader) = leader else { continue };
+            let Some(leader) = leader.filter(|leader| !self.links.get(leader).is_some_and(|link| link.busy)) else { continue };
             let ask = Ask {
                 topic_id: topic.and_then(|topic| topic.id).unwrap_or(Uuid::ZERO),
                 offset,
@@ -196,7 +195,7 @@ impl Reader {
                 last_epoch: reading.last_epoch,
                 bytes_max: self.board.config.partition_bytes_max,
             };
-            by_leader.entry(leader).or_default().insert(tp.clone(), Wanted { token: reading.token, ask });
+            by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
         }
         // A position in the topic before says nothing of this one, whose records are all new.
         if !reborn.is_empty() {
@@ -292,7 +291,13 @@ impl Reader {
         }
     }
 
-    fn on_fetched(&mut self, broker: BrokerId, mut wanted: BTreeMap<TopicPartition, Wanted>, answer: Result<FetchResponse, ClientError>) {
+    fn on_fetched(
+        &mut self,
+        broker: BrokerId,
+        wanted: impl IntoIterator<Item = (TopicPartition, Wanted)>,
+        answer: Result<FetchResponse, ClientError>,
+    ) {
+        let wanted = Vec::from_iter(wanted);
         let config = self.client.config();
         let (first, max) = (config.retry_backoff, config.retry_backoff_max);
         let link = self.links.entry(broker).or_default();
@@ -331,7 +336,8 @@ impl Reader {
         };
         link.failures = 0;
         link.not_before = None;
-        let names: BTreeMap<Uuid, TopicName> = wanted.iter().map(|(tp, wanted)| (wanted.ask.topic_id, tp.topic.clone())).collect();
+        let firsts = wanted.chunk_by(|(_, a), (_, b)| a.ask.topic_id == b.ask.topic_id).filter_map(<[_]>::first);
+        let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, wanted)| (wanted.ask.topic_id, tp.topic.clone())).collect();
         let endpoints: Vec<(i32, String)> =
             response.node_endpoints.iter().map(|node| (node.node_id, address(&node.host, node.port))).collect();
         for topic in response.responses {
@@ -340,7 +346,7 @@ impl Reader {
             for partition in topic.partitions {
                 let Some(index) = crate::types::PartitionIndex::new(partition.partition_index) else { continue };
                 let tp = TopicPartition { topic: name.clone(), partition: index };
-                if let Some(asked) = wanted.remove(&tp) {
+                if let Some(&(_, asked)) = wanted.binary_search_by(|(other, _)| other.cmp(&tp)).ok().and_then(|at| wanted.get(at)) {
                     if partition.records.bytes().is_some_and(|records| !records.is_empty()) {
                         self.links.entry(broker).or_default().session.served(&tp);
                     }

@@ -1,8 +1,6 @@
 //! A fetch session with one broker (KIP-227): after the first request only what changed is asked for.
 //! Owns which partitions the broker remembers and at which position; must never know sockets or records.
 
-use std::collections::BTreeMap;
-
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
 use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestPartition, RequestTopic};
 use crate::wire::error::ErrorCode;
@@ -27,7 +25,8 @@ pub(super) struct Session {
     /// The number of the next request; 0 asks for a new session.
     epoch: i32,
     by_id: bool,
-    known: BTreeMap<TopicPartition, Ask>,
+    /// In order.
+    known: Vec<(TopicPartition, Ask)>,
     /// The partition that records came of last.
     served: Option<TopicPartition>,
 }
@@ -43,26 +42,51 @@ pub(super) struct Asked {
     pub(super) by_id: bool,
 }
 
+/// How what is wanted differs from what the broker knows.
+#[derive(Default)]
+struct Changes<'a> {
+    fresh: Vec<&'a (TopicPartition, Ask)>,
+    gone: Vec<&'a (TopicPartition, Ask)>,
+    /// Whether a topic has another id now.
+    has_reborn: bool,
+}
+
+impl<'a> Changes<'a> {
+    /// One walk along both, which are in order.
+    fn between(known: &'a [(TopicPartition, Ask)], wanted: &'a [(TopicPartition, Ask)]) -> Changes<'a> {
+        let (mut changes, mut known) = (Changes::default(), known.iter().peekable());
+        for one @ (tp, ask) in wanted {
+            changes.gone.extend(std::iter::from_fn(|| known.next_if(|(other, _)| other < tp)));
+            let before = known.next_if(|(other, _)| other == tp).map(|(_, before)| before);
+            if before != Some(ask) {
+                changes.has_reborn |= before.is_some_and(|before| before.topic_id != ask.topic_id);
+                changes.fresh.push(one);
+            }
+        }
+        changes.gone.extend(known);
+        changes
+    }
+}
+
 impl Session {
-    /// The request for these partitions, and no others.
-    pub(super) fn ask(&mut self, wanted: &BTreeMap<TopicPartition, Ask>) -> Asked {
-        let by_id = wanted.values().all(|ask| ask.topic_id != Uuid::ZERO);
-        let is_reborn = |(tp, old): (&TopicPartition, &Ask)| wanted.get(tp).is_some_and(|ask| ask.topic_id != old.topic_id);
+    /// The request for these partitions, which come in order, and no others.
+    pub(super) fn ask<'a>(&mut self, wanted: impl IntoIterator<Item = (&'a TopicPartition, &'a Ask)>) -> Asked {
+        let wanted: Vec<(TopicPartition, Ask)> = wanted.into_iter().map(|(tp, ask)| (tp.clone(), *ask)).collect();
+        let by_id = wanted.iter().all(|(_, ask)| ask.topic_id != Uuid::ZERO);
+        let known = std::mem::take(&mut self.known);
+        let Changes { mut fresh, mut gone, has_reborn } = Changes::between(&known, &wanted);
         // A session stays with names or ids; the other kind needs a new one. So does a topic that was made anew: where it goes by its name, the
         // broker would forget the new one together with the old one.
-        if by_id != self.by_id || self.known.iter().any(is_reborn) {
+        if by_id != self.by_id || has_reborn {
             self.restart();
         }
         self.by_id = by_id;
-        let incremental = self.epoch != 0;
-        let mut fresh: Vec<(&TopicPartition, &Ask)> =
-            wanted.iter().filter(|(tp, ask)| !incremental || self.known.get(*tp) != Some(*ask)).collect();
         // Brokers serve partitions in the order of asking until the answer is full. Where there is a session they turn that order themselves.
-        if !incremental {
-            let behind = fresh.partition_point(|(tp, _)| self.served.as_ref().is_some_and(|served| *tp <= served));
+        if self.epoch == 0 {
+            (fresh, gone) = (wanted.iter().collect(), Vec::new());
+            let behind = fresh.partition_point(|(tp, _)| self.served.as_ref().is_some_and(|served| tp <= served));
             fresh.rotate_left(behind);
         }
-        let gone: Vec<(&TopicPartition, &Ask)> = self.known.iter().filter(|(tp, _)| incremental && !wanted.contains_key(*tp)).collect();
         let asked = Asked {
             session_id: self.id,
             session_epoch: self.epoch,
@@ -70,7 +94,7 @@ impl Session {
             forgotten: forgotten_topics(&gone),
             by_id,
         };
-        self.known.clone_from(wanted);
+        self.known = wanted;
         asked
     }
 
@@ -115,7 +139,7 @@ impl Session {
     }
 }
 
-fn request_topics(asks: &[(&TopicPartition, &Ask)]) -> Vec<RequestTopic> {
+fn request_topics(asks: &[&(TopicPartition, Ask)]) -> Vec<RequestTopic> {
     let mut topics: Vec<RequestTopic> = Vec::new();
     for (tp, ask) in asks {
         let partition = RequestPartition {
@@ -134,7 +158,7 @@ fn request_topics(asks: &[(&TopicPartition, &Ask)]) -> Vec<RequestTopic> {
     topics
 }
 
-fn forgotten_topics(gone: &[(&TopicPartition, &Ask)]) -> Vec<RequestForgottenTopicsData> {
+fn forgotten_topics(gone: &[&(TopicPartition, Ask)]) -> Vec<RequestForgottenTopicsData> {
     let mut topics: Vec<RequestForgottenTopicsData> = Vec::new();
     for (tp, ask) in gone {
         match topics.last_mut().filter(|topic| topic.topic == tp.topic.as_str()) {
@@ -151,6 +175,8 @@ fn forgotten_topics(gone: &[(&TopicPartition, &Ask)]) -> Vec<RequestForgottenTop
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::types::{PartitionIndex, TopicName};
 
