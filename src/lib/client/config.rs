@@ -95,8 +95,8 @@ pub struct ProducerConfig {
     pub compression: Codec,
     /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
     pub batch_bytes: usize,
-    /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, but a record that comes after a pause
-    /// is sent at once.
+    /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, and up to 100 while hundreds of partitions
+    /// are written at once, but a record that comes after a pause is sent at once.
     pub linger: Option<Duration>,
     /// `buffer.memory`: bytes of records that wait to be stored. Here 64 MiB.
     pub buffer_bytes: usize,

@@ -279,7 +279,7 @@ impl Accumulator {
 
     /// Charges up to `wanted` bytes and a step more. The first batch of all may be larger than the whole buffer.
     fn charge(&self, charged: &mut usize, wanted: usize, opening: bool) -> Result<(), PushError> {
-        let step = (wanted + limits::PRODUCER_CHARGE_STEP).saturating_sub(*charged);
+        let step = (wanted + wanted.clamp(limits::PRODUCER_CHARGE_STEP_MIN, limits::PRODUCER_CHARGE_STEP_MAX)).saturating_sub(*charged);
         let before = self.charged.fetch_add(step, Ordering::AcqRel);
         let only_one = opening && before == 0;
         if self.config.buffer_bytes < before + step && !only_one {
@@ -452,6 +452,15 @@ fn tag_run(tags: &mut Vec<(u64, u32)>, tag: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_short_record_for_each_of_many_partitions_does_not_fill_the_buffer() {
+        let (accumulator, topic) = (Arc::new(Accumulator::new(ProducerConfig::default())), TopicName::new("t").expect("a name"));
+        for partition in (0..20_000).filter_map(PartitionIndex::new) {
+            let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
+            accumulator.push(&queue, &NewRecord::default(), &mut Now::default(), 0, None).expect("room");
+        }
+    }
 
     #[tokio::test]
     async fn room_is_waited_for_until_the_record_fits() {

@@ -27,6 +27,10 @@ pub(super) type Tell = Box<dyn FnMut(&Deliveries) + Send>;
 
 /// How long an open batch waits for company after another one left, where `linger.ms` says nothing.
 const LINGER: Duration = Duration::from_millis(5);
+/// It waits so long for each partition that is being written, where that is longer. A batch costs both sides what a hundred short records do,
+/// and those that are spread over thousands of partitions would travel in twos and threes.
+const LINGER_PER_PARTITION: Duration = Duration::from_micros(100);
+const LINGER_MAX: Duration = Duration::from_millis(100);
 /// Bytes of batches that close a request: what one takes is answered before a slow link, or a quota, makes its broker look silent. A larger
 /// batch travels alone.
 const REQUEST_BYTES: usize = 1 << 20;
@@ -298,6 +302,10 @@ impl Sender {
         });
     }
 
+    fn default_linger(&self) -> Duration {
+        (LINGER_PER_PARTITION * u32::try_from(self.active.len()).unwrap_or(u32::MAX)).clamp(LINGER, LINGER_MAX)
+    }
+
     fn next_batch(&mut self, tp: &TopicPartition, leader: BrokerId, now: Instant, forced: bool) -> Next {
         let (identity, only_unsure) = match &self.identity {
             IdentityState::None => (None, false),
@@ -305,7 +313,7 @@ impl Sender {
             IdentityState::Stale(identity) => (Some(*identity), true),
             IdentityState::Wanted | IdentityState::Asked => return Next::Later,
         };
-        let linger = self.accumulator.config.linger;
+        let (linger, by_default) = (self.accumulator.config.linger, self.default_linger());
         let Some(lane) = self.lanes.get_mut(tp) else { return Next::Nothing };
         if !lane.may_send_to(leader, identity) {
             return Next::Later;
@@ -332,12 +340,14 @@ impl Sender {
         let open_at = |opened: Instant| match (linger, last_sent) {
             _ if nudged.is_some_and(|nudged| opened <= nudged) => opened,
             (Some(linger), _) => opened + linger,
-            (None, Some(last)) => opened.max(last + LINGER),
+            (None, Some(last)) => opened.max(last + by_default),
             (None, None) => opened,
         };
         match lane.queue.head(now, forced, open_at) {
             Head::Empty if !lane.is_in_flight() => Next::Nothing,
             Head::Empty => Next::Later,
+            // Each round looks at all of them, so those that are due about the same time leave together.
+            Head::Waits(at) if linger.is_none() => Next::At(at.max(now + by_default.saturating_sub(LINGER) / 4)),
             Head::Waits(at) => Next::At(at),
             Head::Ready(open) => {
                 let sequence = lane.take_sequence(open.builder.records_count());

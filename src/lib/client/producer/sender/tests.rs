@@ -77,6 +77,20 @@ fn a_new_leader_gets_nothing_while_batches_are_in_flight_to_the_last_one() {
 }
 
 #[test]
+fn batches_wait_longer_for_company_the_more_partitions_are_written() {
+    let (mut sender, tp) = sender();
+    let sent = later();
+    sender.lanes.get_mut(&tp).expect("is there").last_sent = Some(sent);
+    for (count, ms) in [(1, 5), (50, 5), (300, 30), (5000, 100)] {
+        sender.active = (0..count).filter_map(PartitionIndex::new).map(|partition| TopicPartition { partition, ..tp.clone() }).collect();
+        let Next::At(at) = sender.next_batch(&tp, id(1), sent, false) else { panic!("it waits") };
+        assert_eq!(at - sent, Duration::from_millis(ms), "{count} partitions");
+    }
+    sender.nudged = Some(sent);
+    assert!(matches!(sender.next_batch(&tp, id(1), sent, false), Next::Send(_)), "not when the input pauses");
+}
+
+#[test]
 fn records_that_the_broker_names_fail_alone() {
     for code in [ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp] {
         // Some name a record that the batch does not have: then all of it is refused.
