@@ -254,6 +254,16 @@ mod tests {
     }
 
     #[test]
+    fn partitions_are_gone_from_the_front_the_middle_and_the_end() {
+        let ask = Ask { topic_id: Uuid::ZERO, offset: Offset::ZERO, leader_epoch: None, last_epoch: None, bytes_max: 1 };
+        let topic = TopicName::new("t").expect("a name");
+        let one = |number| (TopicPartition { topic: topic.clone(), partition: PartitionIndex::new(number).expect("a number") }, ask);
+        let (known, wanted) = ([0, 1, 2, 4, 5].map(one), [1, 3, 4].map(one));
+        let changes = Changes::between(&known, &wanted);
+        assert_eq!((changes.fresh, changes.gone), (vec![&wanted[1]], vec![&known[0], &known[2], &known[4]]));
+    }
+
+    #[test]
     fn a_topic_made_anew_gets_a_new_session() {
         let mut session = Session::default();
         session.ask(&wanted(&[(0, 5)], 1));
