@@ -1,0 +1,138 @@
+//! A partition as a follower: what it asks its leader, and what the answer does to its log. Must never know how the leader is reached.
+
+use std::sync::Arc;
+
+use crate::log::{AppendError, Log, LogError};
+use crate::replica::{CopyAsk, Event, LeaderSaid, Todo};
+use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
+
+use super::upkeep::Chores;
+use super::{Partition, State};
+
+/// What a leader said of one partition to its follower here.
+#[derive(Clone, Copy, Debug)]
+pub enum Heard<'a> {
+    /// Records, or none.
+    Records {
+        /// Whole batches, as the leader has them.
+        batches: &'a [u8],
+        /// How far records are committed.
+        high_watermark: Offset,
+        /// Where the leader's log begins.
+        log_start: Offset,
+    },
+    /// Its log is another one from here on at the latest.
+    Diverging {
+        /// The largest epoch that both may have.
+        epoch: Option<LeaderEpoch>,
+        /// Where it ended there.
+        end: Offset,
+    },
+    /// It has nothing at that offset.
+    OutOfRange,
+    /// Where its log begins and ends.
+    Range {
+        /// The first offset.
+        start: Offset,
+        /// The offset after the last record.
+        end: Offset,
+    },
+    /// It does not lead, or not under that epoch.
+    NotNow,
+    /// Something went wrong there.
+    Failed,
+}
+
+/// What follows from a leader's answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Copied {
+    /// Nothing: it was to an earlier question.
+    Ignored,
+    /// Ask from the new end on.
+    AskOn,
+    /// Ask on, once a lower recovery point than was noted is noted.
+    NoteRecoveryPoint,
+    /// Ask where the leader's log begins and ends.
+    AskRange,
+    /// Ask again later.
+    Rest,
+}
+
+/// Why a leader's answer was not taken in.
+#[derive(Debug, thiserror::Error)]
+pub enum CopyError {
+    /// Its records cannot be appended.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// The log cannot be cut.
+    #[error(transparent)]
+    Cut(#[from] LogError),
+    /// The partition is being closed or deleted.
+    #[error("the partition is gone")]
+    Gone,
+}
+
+impl Partition {
+    /// What this node has to ask the partition's leader for, and where its own log begins; `None` where it follows nobody.
+    pub fn copy_ask(&self) -> Option<(CopyAsk, Offset)> {
+        let state = self.lock();
+        let log = state.log.as_ref()?;
+        Some((state.replica.copy_ask(log.latest_epoch())?, log.start()))
+    }
+
+    /// Takes in what the leader answered to `asked`. Blocks for a moment where a log has to be cut.
+    pub fn copied(self: &Arc<Self>, asked: &CopyAsk, heard: Heard<'_>, tick: Tick, now: WallMs) -> Result<Copied, CopyError> {
+        let mut guard = self.lock();
+        let state = &mut *guard;
+        let log = state.log.as_mut().ok_or(CopyError::Gone)?;
+        let said = match heard {
+            Heard::Records { .. } => LeaderSaid::Records,
+            Heard::Diverging { epoch, end } => LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)) },
+            Heard::OutOfRange => LeaderSaid::OutOfRange,
+            Heard::Range { start, end } => LeaderSaid::Range { start, end },
+            Heard::NotNow => LeaderSaid::NotNow,
+            Heard::Failed => LeaderSaid::Failed,
+        };
+        let moved_back = match state.replica.copied(asked, log.latest_epoch(), said) {
+            Todo::Nothing => return Ok(Copied::Ignored),
+            Todo::AskRange => return Ok(Copied::AskRange),
+            Todo::Rest => return Ok(Copied::Rest),
+            Todo::CutTo(to) => log.truncate_to(to, now),
+            Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
+            Todo::Append => {
+                let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
+                let segments_count = log.segments_count();
+                let appended = log.append_as_follower(batches, now);
+                let chores = Chores::after_append(log, segments_count, now);
+                state.log_grown(tick, asked.from);
+                appended?;
+                state.step(tick, Event::Learned { high_watermark, start: log_start });
+                drop(guard);
+                self.begin(chores);
+                return Ok(Copied::AskOn);
+            }
+        };
+        state.log_cut(tick);
+        Ok(if moved_back? { Copied::NoteRecoveryPoint } else { Copied::AskOn })
+    }
+}
+
+impl State {
+    /// Tells the core where a follower's log ends after batches were added to it; it ended at `before`.
+    fn log_grown(&mut self, tick: Tick, before: Offset) {
+        let Some(end) = self.log.as_ref().map(Log::end) else { return };
+        if end < before {
+            // The log was begun anew for a batch that could not be written then.
+            self.log_cut(tick);
+        } else if before < end {
+            self.step(tick, Event::Appended { end });
+        }
+    }
+
+    /// Tells the core where a follower's log begins and ends after it was cut.
+    fn log_cut(&mut self, tick: Tick) {
+        if let Some((start, end)) = self.log.as_ref().map(|log| (log.start(), log.end())) {
+            self.step(tick, Event::Cut { start, end });
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Partitions through the lives of their topics, and through the ends of their node.
+
+use super::*;
+use crate::controller::Record;
+use crate::log::ValidBatch;
+use crate::replica::Acks;
+use crate::types::{LeaderEpoch, SystemClock, Uuid};
+use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp};
+
+use super::super::coordinators::OwnLog;
+
+fn me() -> BrokerId {
+    BrokerId::new(1).expect("not negative")
+}
+
+fn id(life: u8) -> TopicId {
+    Uuid::from_random([life; 16])
+}
+
+/// A topic begins, with one partition that is led here.
+fn make(image: &mut ClusterImage, life: u8) {
+    let (name, index) = (TopicName::new("t").expect("a name"), PartitionIndex::new(0).expect("a number"));
+    let partition = controller::Partition { replicas: vec![me()], isr: vec![me()], leader: Some(me()), ..controller::Partition::default() };
+    image.apply(&Record::Topic { name, id: id(life) });
+    image.apply(&Record::Partition { topic: id(life), index, partition });
+}
+
+fn with_wanted<R>(image: &ClusterImage, then: impl FnOnce(&Wanted<'_>) -> R) -> R {
+    let none = Settings::new();
+    then(&Wanted { image, layers: Layers { node: &none, cluster: &none, fixed: &none }, clock: &SystemClock::default() })
+}
+
+/// The partitions of a node that starts in `folder`.
+fn start(folder: &std::path::Path, image: &ClusterImage) -> Partitions {
+    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder).expect("a folder")));
+    with_wanted(image, |wanted| partitions.open(wanted)).expect("opens");
+    partitions
+}
+
+fn partition(partitions: &Partitions) -> Arc<Partition> {
+    Arc::clone(partitions.table().topic("t").expect("is there").partition(0).expect("is here"))
+}
+
+fn append(partition: &Arc<Partition>, count: usize) {
+    for _ in 0..count {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(0, None, Some(b"v"), &[]).expect("room");
+        let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+        let clock = SystemClock::default();
+        partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends");
+    }
+}
+
+/// A node with five records in the topic.
+fn filled() -> (tempfile::TempDir, ClusterImage, Partitions) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut image = ClusterImage::default();
+    make(&mut image, 1);
+    let partitions = start(folder.path(), &image);
+    append(&partition(&partitions), 5);
+    (folder, image, partitions)
+}
+
+/// The same, with the first three deleted.
+fn trimmed() -> (tempfile::TempDir, ClusterImage, Partitions) {
+    let (folder, image, partitions) = filled();
+    partition(&partitions).delete_records(Offset::new(3)).expect("deletes");
+    (folder, image, partitions)
+}
+
+/// The topic is deleted, and another one gets its name.
+fn make_again(image: &mut ClusterImage) {
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    make(image, 2);
+}
+
+/// Where the log begins and ends.
+fn ends(partition: &Partition) -> (i64, i64) {
+    partition.with_log(|log| (log.start().get(), log.end().get())).expect("is open")
+}
+
+/// A node that lags behind the controller learns of both in one step.
+#[test]
+fn a_topic_that_was_deleted_and_made_again_has_nothing_of_before() {
+    let (folder, mut image, partitions) = filled();
+    make_again(&mut image);
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    assert_eq!(ends(&partition(&partitions)), (0, 0));
+    append(&partition(&partitions), 2);
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2));
+}
+
+/// Else it would ask its leader for what follows a start that was another log's, and never have what lies before.
+#[test]
+fn a_topic_that_was_made_again_while_the_node_was_away_begins_at_its_beginning() {
+    let (folder, mut image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    let partitions = start(folder.path(), &image);
+    assert_eq!(ends(&partition(&partitions)), (3, 5));
+    drop(partitions);
+    make_again(&mut image);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 0));
+}
+
+/// What was noted of a log that is gone must not be taken for another's of the same name: it would be cut at a start that it never had.
+#[test]
+fn a_topic_that_was_made_again_keeps_its_records_when_its_node_dies() {
+    for looks in 1..=2 {
+        let (folder, mut image, partitions) = trimmed();
+        partitions.checkpoint().and_then(|()| partitions.checkpoint_marks()).expect("notes");
+        image.apply(&Record::RemoveTopic { id: id(1) });
+        if looks == 2 {
+            with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+        }
+        make(&mut image, 2);
+        with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+        append(&partition(&partitions), 2);
+        drop(partitions);
+        assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2), "seen in {looks}");
+    }
+}
+
+/// The same where the run that found the new topic is over before it has noted anything.
+#[test]
+fn what_was_noted_of_a_topic_that_went_while_the_node_was_away_is_forgotten() {
+    let (folder, mut image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    make_again(&mut image);
+    let partitions = start(folder.path(), &image);
+    append(&partition(&partitions), 2);
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2));
+}
+
+/// A look that began before the end comes to its end after it.
+#[test]
+fn what_a_closed_node_noted_stays() {
+    let (folder, image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    partitions.checkpoint().expect("notes nothing");
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (3, 5));
+}
+
+/// Else all that the cluster decides would wait until the files of a big topic are gone. What a run does not get to remove the next one does.
+#[tokio::test]
+async fn the_files_of_a_deleted_topic_are_left_for_later() {
+    let (folder, mut image, partitions) = filled();
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    assert!(!folder.path().join("t-0").exists());
+    assert_eq!(partitions.removals().await.len(), 1);
+    drop(partitions);
+    let partitions = start(folder.path(), &image);
+    let count = || {
+        std::fs::read_dir(folder.path()).expect("a folder").filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir())).count()
+    };
+    assert_eq!(count(), 1);
+    partitions.removals().await.into_iter().for_each(|removal| removal.run().expect("removes"));
+    assert_eq!(count(), 0);
+}
+
+/// What its coordinators have begun goes on when the node is cut off no more and nobody has taken over.
+#[test]
+fn a_leadership_outlives_a_time_without_the_others() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut image = ClusterImage::default();
+    make(&mut image, 1);
+    let other = BrokerId::new(2).expect("not negative");
+    let both = vec![me(), other];
+    let shared = controller::Partition { replicas: both.clone(), isr: both, leader: Some(me()), ..controller::Partition::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: shared });
+    let partitions = start(folder.path(), &image);
+    let log = OwnLog::new(partition(&partitions), LeaderEpoch::ZERO);
+    let looks = || (log.is_present(), log.is_lasting());
+    assert_eq!(looks(), (true, true));
+    partitions.cut_off(Tick::from_ms(1), true);
+    assert_eq!(looks(), (false, true));
+    partitions.cut_off(Tick::from_ms(2), false);
+    assert_eq!(looks(), (true, true));
+    partition(&partitions).take_log();
+    assert_eq!(looks(), (false, false));
+}
+
+#[test]
+fn only_what_is_on_the_disk_is_compacted() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+    (config.topic.compact, config.topic.segment_bytes) = (true, 100);
+    partition.configure(clock.tick(), &Arc::new(config));
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("room");
+    let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+    let offsets = [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first);
+    let compacted_to = || partitions.compact(&clock).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+    assert!(compacted_to() <= offsets[0]);
+    partitions.flush_closed(&clock).expect("syncs");
+    assert_eq!(compacted_to(), offsets[2]);
+}
+
+/// After a sync that failed the kernel may have dropped what it could not write, and say that all is well when it is asked again.
+#[test]
+fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {
+    let (folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+    config.topic.flush_messages = Some(1);
+    partition.configure(clock.tick(), &Arc::new(config));
+    // One of the files that are synced leads nowhere.
+    let broken = folder.path().join(format!("t-0/{:020}.txnindex", 0));
+    std::os::unix::fs::symlink(&broken, &broken).expect("links");
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.set_producer(ProducerStamp { id: 5, epoch: 0, base_sequence: 0 });
+    builder.append(0, None, Some(b"v"), &[]).expect("room");
+    let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+    let written = partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends");
+    assert!(written.needs_flush);
+    assert!(!partition.flush_all(clock.wall()), "leads nowhere");
+    std::fs::remove_file(&broken).expect("removes");
+    assert!(!partition.flush_all(clock.wall()), "who waited behind it is not told otherwise");
+    partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect_err("is not on the disk");
+}
