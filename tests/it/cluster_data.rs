@@ -29,7 +29,36 @@ fn data_belong_to_one_cluster() {
     assert!(!data.exists());
 }
 
-/// A node's folder is removed with the node, so nobody else's files may be in it.
+/// A copy of a partition, or notes beside it, may be all that somebody has left of a fault.
+#[test]
+fn what_somebody_put_into_the_folder_of_a_node_stays() {
+    let place = Place::new();
+    place.cluster("up -d -n 2 --port auto").good();
+    let folders = [1, 2].map(|id| place.clusters().join(format!("dev/node-{id}")));
+    let own = ["t-0/partition.metadata", "t.0123456789abcdef0123456789abcdef-delete/a", "klog-boot.tmp"];
+    let others = ["notes.txt", "photos-3/20260101120000000000.jpg", "t-0.copy/00000000000000000000.log", "t (copy)-0/partition.metadata"];
+    let put = |id: usize, names: &[&str]| {
+        for file in names.iter().map(|name| folders[id - 1].join(name)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+    };
+    let check = |id: usize, stderr: &str| {
+        assert!(others.iter().all(|name| folders[id - 1].join(name).exists()));
+        assert_eq!(fs::read_dir(&folders[id - 1]).unwrap().count(), others.len());
+        assert!(stderr.contains(&format!("node-{id} stays, for there is more in it")), "{stderr}");
+    };
+    put(2, &others);
+    check(2, &place.ended("decommission 2 -y").good().stderr);
+    place.cluster("down").good();
+    put(1, &own);
+    put(1, &others);
+    check(1, &place.cluster("rm -y").good().stderr);
+    // The name is free again.
+    place.cluster("up -d -n 1 --port auto").good();
+}
+
+/// It is more likely named by mistake than meant for a node.
 #[test]
 fn a_folder_of_somebody_else_is_no_data_folder() {
     let place = Place::new();

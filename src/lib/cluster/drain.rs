@@ -200,7 +200,7 @@ impl Cluster {
         self.state.nodes.retain(|node| node.id() != id);
         self.heal_gone(id);
         self.home.write(&self.state)?;
-        crate::os::remove_tree(&data).map_err(|source| ClusterError::Io { path: data, source })
+        super::data::remove(&data)
     }
 
     async fn leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {

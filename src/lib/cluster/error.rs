@@ -142,7 +142,7 @@ pub enum ClusterError {
         /// Who uses it.
         holder: Option<String>,
     },
-    /// A data folder with somebody's files, which would go with the node.
+    /// A data folder with somebody's files, and none of a node.
     #[error("{}, which is to be the data folder of node {id}, holds files that are no node's", data.display())]
     DataForeign {
         /// The node.

@@ -2,6 +2,7 @@
 //! Owns processes, ports, folders and the state that outlives a command; must never know how a broker works inside.
 
 mod command;
+mod data;
 mod description;
 mod drain;
 mod error;
@@ -29,13 +30,13 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 pub use command::{Ended, run};
+pub use data::has_quorum;
 pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, numbered};
 pub use drain::Move;
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;
 pub use home::{DEFAULT_NAME, Home, VARIABLE, names, root};
 pub use process::Process;
-pub use recover::has_quorum;
 pub use signals::{End, Ends};
 pub use silence::admit_launcher;
 pub use state::{ClusterState, NodeState, State, Wanted};
@@ -246,7 +247,7 @@ impl Cluster {
         // Older versions let another cluster have the same data.
         let is_shared = |data: &PathBuf| data.parent().is_some_and(|folder| recover::owner_of(folder, &self.home).is_some());
         for data in self.state.nodes.iter().map(|node| node.data.clone()).chain(here).filter(|data| !is_shared(data)) {
-            crate::os::remove_tree(&data).map_err(|source| ClusterError::Io { path: data.clone(), source })?;
+            data::remove(&data)?;
             if let Some(parent) = data.parent().filter(|parent| *parent != self.home.folder()) {
                 // It was made for the nodes if nothing else is in it; if something is, it stays.
                 std::fs::remove_dir(parent).unwrap_or_default();

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::data::META;
 use super::home::{Home, names};
 use super::ports;
 use super::process::Process;
@@ -11,15 +12,6 @@ use super::spawn;
 use super::state::Wanted;
 use super::{ClusterState, NodeState};
 use crate::types::BrokerId;
-
-/// Where a node keeps the log of the metadata quorum, in its data folder.
-const QUORUM_LOG: &str = "klog-quorum/raft.log";
-
-/// What says whose a data folder is, which each node writes first.
-const META: &str = "meta.properties";
-
-/// What has the number of the process that opens the logs in a data folder, until it has.
-const OPENING: &str = "klog-opening";
 
 /// The state as the running nodes show it, and the data beside theirs; `None` where none run.
 pub fn from_running(home: &Home) -> Option<ClusterState> {
@@ -113,25 +105,6 @@ pub fn owner_of(folder: &Path, but: &Home) -> Option<String> {
     let data = |home: &Home| home.read().ok().flatten()?.data_folder().map(Path::to_owned);
     let has = |home: &Home| home != but && real(&data(home).unwrap_or_else(|| data_of(home))) == real(folder);
     names().ok()?.into_iter().find(|name| Home::named(name).is_ok_and(|home| has(&home)))
-}
-
-/// Whether a data folder holds something, and nothing that a node has left there.
-pub fn is_foreign(data: &Path) -> bool {
-    let names = std::fs::read_dir(data).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.file_name()));
-    let names: Vec<String> = names.map(|name| name.to_string_lossy().into_owned()).collect();
-    // A node that came no further has a lock alone. File systems have a folder of their own.
-    let is_nothing = |name: &String| [".lock", "lost+found"].contains(&name.as_str());
-    !names.iter().all(is_nothing) && !names.iter().any(|name| name == META || name.starts_with("klog-"))
-}
-
-/// Whether the node with this data folder has a part in a quorum already, whose log says who votes.
-pub fn has_quorum(data: &Path) -> bool {
-    std::fs::metadata(data.join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
-}
-
-/// Whether the process is about to open the logs in this data folder. After a power cut it reads much of them again.
-pub fn opens_logs(data: &Path, process: &Process) -> bool {
-    std::fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())
 }
 
 /// Where a node's talk goes.

@@ -10,11 +10,11 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::data::{is_foreign, opens_logs};
 use super::home::Home;
 use super::ports::{self, Bound, PortError};
 use super::probe::{self, Address};
 use super::process::{self, Process};
-use super::recover::{is_foreign, opens_logs};
 use super::spawn::{self, Start};
 use super::state::Wanted;
 use super::{ClusterError, ClusterState, NodeState, State, Topic};
@@ -109,7 +109,7 @@ pub async fn start(
     undo: &mut Undo,
 ) -> Result<Vec<Started>, ClusterError> {
     let secret = home.secret()?;
-    let bound = take_ports(state, ids).await?;
+    let bound = take_ports(home, state, ids).await?;
     home.write(state)?;
     let how = Start { program, home: home.folder(), secret: &secret };
     let mut started = Vec::new();
@@ -209,14 +209,15 @@ pub async fn make_topics(state: &ClusterState, topics: &[Topic]) -> Result<(), C
 type Sockets = (BrokerId, Bound, Bound);
 
 /// Takes the ports of all these nodes. A port that nobody asked for is found anew where all nodes are down, for then nobody knows it.
-async fn take_ports(state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
+async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
     let kept = state.nodes.iter().flat_map(|node| [node.port, node.internal_port]).collect();
     let mut bound = Vec::new();
     for id in ids {
         let node = state.node_mut(*id)?;
         data_is_free(node)?;
-        if is_foreign(&node.data) {
+        // Within the cluster's own folder it is what `rm` has left.
+        if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
         let clients = take(node.port, all_down && !node.port_fixed, &kept, &format!("for clients of node {id}"))?;

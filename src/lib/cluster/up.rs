@@ -103,7 +103,7 @@ impl Plan {
             let voters_count = state.nodes.iter().filter(|node| node.voter).count();
             !state.is_unplaced() && !Voting { voters_count, followers_count: state.nodes.len() - voters_count }.lacks_voter()
         };
-        let voters_are_known = before.as_ref().is_some_and(is_settled) || !state.nodes.iter().any(|node| recover::has_quorum(&node.data));
+        let voters_are_known = before.as_ref().is_some_and(is_settled) || !state.nodes.iter().any(|node| super::has_quorum(&node.data));
         let outdated = state.nodes.iter().filter(|node| is_outdated(&state, node)).map(NodeState::id).collect();
         let mut cluster = Cluster { home: self.home.clone(), state, _turn: turn };
         if found.is_some() {
@@ -164,7 +164,7 @@ impl Plan {
         let voters = described.len().min(VOTERS_MAX);
         let voters = if voters % 2 == 0 { voters - 1 } else { voters };
         // A quorum that is there knows who votes. Each node is told of all others, for any of them may.
-        let has_quorum = there.iter().any(|id| recover::has_quorum(&folder.join(format!("node-{id}"))));
+        let has_quorum = there.iter().any(|id| super::has_quorum(&folder.join(format!("node-{id}"))));
         let node = |(at, described): (usize, &DescribedNode)| {
             let id = described.id;
             let mut node = NodeState::new(id, folder.join(format!("node-{id}")), log_of(&self.home, id));

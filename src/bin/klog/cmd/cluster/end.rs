@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterState, Home, names};
+use klog::cluster::{Cluster, ClusterState, Home, has_quorum, names};
 use serde_json::json;
 
 use super::status::word_of;
@@ -62,13 +62,21 @@ pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.object(&json!({ "name": name, "removed": true }))?;
     }
     talk.note(format!("cluster '{name}' and its data are gone"));
-    for data in data.iter().filter(|data| Path::new(data).exists()) {
-        talk.note(format!("{data} stays, for it is another cluster's, too"));
+    for data in data.iter().map(Path::new) {
+        match has_quorum(data) {
+            true => talk.note(format!("{} stays, for it is another cluster's, too", data.display())),
+            false => tell_if_left(data, talk),
+        }
     }
-    if home.exists() {
-        talk.note(format!("{} stays, for there is more in it", home.folder().display()));
-    }
+    tell_if_left(home.folder(), talk);
     Ok(())
+}
+
+/// Says so where a folder is still there after klog has removed its own from it.
+pub fn tell_if_left(folder: &Path, talk: Talk) {
+    if folder.exists() {
+        talk.note(format!("{} stays, for there is more in it", folder.display()));
+    }
 }
 
 /// Lists local clusters.

@@ -5,6 +5,7 @@ use klog::cluster::{Cluster, Ends, Home, Move, PortChoice};
 use klog::types::BrokerId;
 use serde_json::json;
 
+use super::end::tell_if_left;
 use super::{failure, home, interruptible_by, node_id, program, runtime, shown, unless_kept};
 use crate::cmd::topic::text;
 use crate::exit::Failure;
@@ -52,8 +53,8 @@ pub fn decommission(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         show_moves(&moves, talk)?;
     }
     if !dry {
-        let data = state.node(id).map_err(failure)?.data.display().to_string();
-        let question = format!("Move {} off node {id}, then remove it with {data}?", count_of(moves.len() as u64, "partition"));
+        let data = &state.node(id).map_err(failure)?.data;
+        let question = format!("Move {} off node {id}, then remove it with {}?", count_of(moves.len() as u64, "partition"), data.display());
         talk.confirm(&question, yes)?;
         moves = runtime.block_on(take_out(&home, id, talk))?;
         // Whoever said yes gets it done, also where nobody reads what is written.
@@ -61,6 +62,7 @@ pub fn decommission(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             show_moves(&moves, talk)?;
         }
         talk.note(format!("node {id} is out of cluster '{}'", state.name));
+        tell_if_left(data, talk);
     }
     if talk.json {
         let object = |(tp, to): &Move| {

@@ -1,0 +1,102 @@
+//! A node's data folder, seen from outside: what its names tell, and which of them are the node's. Must never know what is in a log.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use super::ClusterError;
+use super::process::Process;
+use crate::os::remove_tree;
+use crate::types::TopicName;
+
+/// Where a node keeps the log of the metadata quorum, in its data folder.
+const QUORUM_LOG: &str = "klog-quorum/raft.log";
+
+/// What says whose a data folder is, which each node writes first.
+pub const META: &str = "meta.properties";
+
+/// What has the number of the process that opens the logs in a data folder, until it has.
+const OPENING: &str = "klog-opening";
+
+/// What else a node keeps beside its partitions.
+const NODE_FILES: [&str; 11] = [
+    ".lock",
+    ".kafka_cleanshutdown",
+    "cleaner-offset-checkpoint",
+    "log-start-offset-checkpoint",
+    "recovery-point-offset-checkpoint",
+    "replication-offset-checkpoint",
+    "klog-boot",
+    "klog-broker-epoch",
+    "klog-metadata.log",
+    "klog-quorum",
+    OPENING,
+];
+
+/// Whether a data folder holds something, and nothing that a node has left there.
+pub fn is_foreign(data: &Path) -> bool {
+    let names = names_in(data);
+    // A node that came no further has a lock alone. File systems have a folder of their own.
+    let is_nothing = |name: &String| [".lock", "lost+found"].contains(&name.as_str());
+    !names.iter().all(is_nothing) && !names.iter().any(|name| name == META || name.starts_with("klog-"))
+}
+
+/// Whether the node with this data folder has a part in a quorum already, whose log says who votes.
+pub fn has_quorum(data: &Path) -> bool {
+    fs::metadata(data.join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
+}
+
+/// Whether the process is about to open the logs in this data folder. After a power cut it reads much of them again.
+pub fn opens_logs(data: &Path, process: &Process) -> bool {
+    fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())
+}
+
+/// Removes what a node has written, and its folder if that was all. What somebody else put beside the partitions stays. Of a folder that is
+/// a link only the link goes: it may lead to another cluster's.
+pub fn remove(data: &Path) -> Result<(), ClusterError> {
+    let removed = if data.is_symlink() { fs::remove_file(data) } else { remove_own(data) };
+    match removed {
+        // Busy is a folder on which a disk is mounted.
+        Err(source) if !matches!(source.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty | ErrorKind::ResourceBusy) => {
+            Err(ClusterError::Io { path: data.to_owned(), source })
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+fn remove_own(data: &Path) -> io::Result<()> {
+    let mut entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
+    // Who is interrupted finds the folder again by that file.
+    entries.sort_by_key(|entry| entry.file_name() == META);
+    for entry in entries {
+        let (path, is_folder) = (entry.path(), entry.file_type()?.is_dir());
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        let replaced = name.strip_suffix(".tmp").filter(|_| !is_folder).unwrap_or(&name);
+        if replaced == META || NODE_FILES.contains(&replaced) || (is_folder && is_partition(&name, &path)) {
+            if is_folder { remove_tree(&path) } else { fs::remove_file(&path) }?;
+        }
+    }
+    fs::remove_dir(data)
+}
+
+/// Whether a folder is a partition's, or was when that was deleted. `photos-3` is none by its name alone, `orders-0.copy` none by what it holds.
+fn is_partition(name: &str, folder: &Path) -> bool {
+    if let Some((_, unique)) = name.strip_suffix("-delete").and_then(|name| name.rsplit_once('.')) {
+        return unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit());
+    }
+    let is_of_log = |name: &String| {
+        let (stem, ending) = name.split_once('.').unwrap_or((name, ""));
+        let is_offset = stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
+        (is_offset && ["log", "index", "timeindex", "txnindex", "snapshot"].contains(&ending))
+            || ["partition.metadata", "partition.metadata.tmp", "leader-epoch-checkpoint"].contains(&name.as_str())
+    };
+    let is_named = name.rsplit_once('-').is_some_and(|(topic, index)| TopicName::new(topic).is_ok() && index.parse::<u32>().is_ok());
+    // An empty one is left by a node that was killed while it made it, or by a removal that was broken off.
+    let names = names_in(folder);
+    is_named && (names.is_empty() || names.iter().any(is_of_log))
+}
+
+/// None where the folder cannot be read.
+fn names_in(folder: &Path) -> Vec<String> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
