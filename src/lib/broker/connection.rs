@@ -23,7 +23,7 @@ use super::dispatch::{self, Begun, Close, Later};
 use super::line::Line;
 use super::login;
 use super::node::Node;
-use super::outbox::{Answers, Outbox, Sent};
+use super::outbox::{self, Answers, Outbox, Sent};
 use super::presence::{Absent, Presence};
 use super::turn::{Turn, Unwritten};
 use crate::client::peer::Gate;
@@ -267,8 +267,7 @@ impl Connection {
             match self.line.send(&mut self.outbox)? {
                 Sent::All => break,
                 Sent::Full => self.presence.wait_for(self.line.socket(), self.line.socket().writable()).await??,
-                // What cannot be read cannot be sent either, and is found out there.
-                Sent::OnDisk(region) => drop(tokio::task::spawn_blocking(move || region.load()).await),
+                Sent::OnDisk(region) => outbox::load(region).await,
             }
         }
         self.active = Instant::now();

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use nix::sys::socket::{MsgFlags, send, sendmsg};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 
 use crate::os::{FileSlice, PAGE_BYTES, sendfile};
 use crate::wire::api::ApiKey;
@@ -263,16 +264,48 @@ impl Outbox {
     }
 }
 
+/// Waits until a region lies in memory. Who reads old records reads on, so the disk goes on with what follows while this one is sent.
+pub async fn load(region: FileSlice) {
+    let (loaded, waiting) = oneshot::channel();
+    tokio::task::spawn_blocking(move || {
+        let _ = loaded.send(region.load());
+        let _ = region.read_ahead();
+    });
+    // What cannot be read cannot be sent either, and is found out there.
+    let _ = waiting.await;
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
+    use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::os::LogFile;
     use crate::wire::codec::Gap;
+
+    #[test]
+    fn what_follows_a_region_is_loaded_too() {
+        // More than a kernel reads ahead by itself.
+        const REGION: usize = 16 << 20;
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("a");
+        let file = Arc::new(LogFile::open(&path).expect("opens"));
+        file.write_at(0, &vec![7; 2 * REGION - 1]).expect("writes");
+        file.sync().expect("syncs");
+        let both = FileSlice { file, position: 0, bytes_len: 2 * REGION - 1 };
+        // A machine may take its page cache back at any time.
+        let is_loaded = |_| {
+            posix_fadvise(std::fs::File::open(&path).expect("opens"), 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+            // The end of a runtime waits for its blocking threads.
+            tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(load(both.part(0, REGION)));
+            both.is_in_memory()
+        };
+        assert!((0..3).any(is_loaded));
+    }
 
     #[tokio::test]
     async fn regions_arrive_whole_wherever_they_begin_and_end() {

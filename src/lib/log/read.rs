@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::segment::{Found, Kind, Place, Segment};
 use super::{AbortedTxn, Log, ReadError};
-use crate::os::{FileSlice, Uncached};
+use crate::os::{FileSlice, LONG_READ_BYTES_MIN, Uncached};
 use crate::types::limits::{LOADS_MAX, UNCOMPRESSED_BYTES_MAX};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 use crate::wire::records::{BatchView, TimestampType};
@@ -43,7 +43,8 @@ impl Log {
         self.read_and_see(from, bytes_max, upper, first_batch_always, ReadFrom::Disk).map(|(slice, _)| slice)
     }
 
-    /// As [`Log::read`], and whether more could be read now: there are batches below `upper` that this one call does not give.
+    /// As [`Log::read`], and whether more could be read now: there are batches below `upper` that this one call does not give. From
+    /// [`ReadFrom::Memory`], a long read that `bytes_max` ends amid what lies on the disk alone may end at the last index entry before.
     pub fn read_and_see(
         &self,
         from: Offset,
@@ -99,6 +100,12 @@ impl Log {
         let limit = first.position.saturating_add(bytes_max).min(segment.bytes_len);
         let by_offset = segment.position_before(upper, &self.folder)?;
         let begin = segment.position_at_most(limit, &self.folder)?.min(by_offset).max(first.position);
+        // To have the far end fetched from the disk first makes the kernel give up reading ahead, and read in single pages at five times the CPU.
+        // The index knows where a batch begins, and what it leaves for the next read is little.
+        let is_long_with_more = first.position + LONG_READ_BYTES_MIN as u64 <= begin && begin < by_offset;
+        if source == ReadFrom::Memory && is_long_with_more && segment.file(&self.folder)?.lacks(begin) {
+            return Ok((begin, true));
+        }
         let (mut to, mut is_limited) = (first.end.max(begin), false);
         for place in segment.places(begin, &self.folder)?.read_from(source) {
             let place = place?;

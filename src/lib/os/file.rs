@@ -58,6 +58,22 @@ impl LogFile {
         }
     }
 
+    /// Whether the byte at `position` is known not to be in the page cache. The disk is not asked for it; kernels before 6.5 never know.
+    pub fn lacks(&self, position: u64) -> bool {
+        self.is_cached(position, position) == Some(false)
+    }
+
+    /// Whether all pages from that of the byte at `first` to that of `last` are in the page cache; `None` where the kernel does not say.
+    fn is_cached(&self, first: u64, last: u64) -> Option<bool> {
+        let range = [first, last + 1 - first];
+        let mut counts = CacheStat::default();
+        // SAFETY: both pointers lead to what the call expects there, two and five numbers of 64 bits, and the descriptor is open.
+        let (done, page_bytes) =
+            unsafe { (syscall(CACHESTAT, self.file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0), sysconf(_SC_PAGESIZE)) };
+        let page_bytes = u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && 0 < *page_bytes)?;
+        Some(last / page_bytes - first / page_bytes < counts.cached)
+    }
+
     /// Reads at most `into.len()` bytes from `position` and returns how many there were.
     pub fn read_some_at(&self, position: u64, into: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
@@ -179,6 +195,8 @@ struct CacheStat {
 
 /// Below this a slice is cheaper to copy than to send from its file (design D9).
 pub const SENDFILE_BYTES_MIN: usize = 32 << 10;
+/// Reads of so many bytes outrun what the kernel reads ahead by itself, where nobody has set more (`read_ahead_kb`).
+pub const LONG_READ_BYTES_MIN: usize = 128 << 10;
 /// How much is read at a time to have it in memory.
 const LOAD_BYTES: usize = 128 << 10;
 
@@ -205,28 +223,28 @@ impl FileSlice {
             preadv2(&self.file.file, &mut [IoSliceMut::new(&mut byte)], position, ReadWriteFlags::NOWAIT) != Err(Errno::AGAIN)
         };
         // The kernel gives back memory by the page, so any of them may be missing.
-        match self.is_cached(last) {
-            // Pages count from when the disk is asked for them, which the try to copy a small slice has just done.
-            Some(true) => SENDFILE_BYTES_MIN <= self.bytes_len || is_there(last),
+        match self.file.is_cached(self.position, last) {
+            // Pages count from when the disk is asked for them, which whoever reads ahead may just have done.
+            Some(true) => is_there(last),
             Some(false) => false,
             None => is_there(self.position) && is_there(last),
         }
     }
 
-    /// Whether all pages up to that of the byte at `last` are in the page cache; `None` where the kernel does not say.
-    fn is_cached(&self, last: u64) -> Option<bool> {
-        let range = [self.position, last + 1 - self.position];
-        let mut counts = CacheStat::default();
-        // SAFETY: both pointers lead to what the call expects there, two and five numbers of 64 bits, and the descriptor is open.
-        let (done, page_bytes) =
-            unsafe { (syscall(CACHESTAT, self.file.file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0), sysconf(_SC_PAGESIZE)) };
-        let page_bytes = u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && 0 < *page_bytes)?;
-        Some(last / page_bytes - self.position / page_bytes < counts.cached)
-    }
-
     /// Brings it into the page cache. Blocks while the disk reads.
     pub fn load(&self) -> io::Result<()> {
         self.load_uncopied().or_else(|_| self.load_copied())
+    }
+
+    /// Behind a long slice, brings as much again into the page cache, as far as the file goes. Blocks while the disk reads.
+    pub fn read_ahead(&self) -> io::Result<()> {
+        if self.bytes_len < LONG_READ_BYTES_MIN {
+            return Ok(());
+        }
+        let position = self.position + self.bytes_len as u64;
+        let left = usize::try_from(self.file.bytes_len()?.saturating_sub(position)).unwrap_or(usize::MAX);
+        // These bytes may not be published, and nobody gets them.
+        FileSlice { file: Arc::clone(&self.file), position, bytes_len: self.bytes_len.min(left) }.load()
     }
 
     /// What is sent to the null device is read from the disk and copied nowhere, at half the CPU. Not every sandbox has one.
@@ -338,7 +356,7 @@ mod tests {
             if from == 0 && slice.is_in_memory() {
                 return println!("left out: this file system keeps everything in memory");
             }
-            assert!(!slice.is_in_memory() || slice.is_cached(slice.position).is_none(), "{from}");
+            assert!(!slice.is_in_memory() || slice.file.is_cached(0, 0).is_none(), "{from}");
             load(&slice).expect("loads");
             assert!(slice.is_in_memory());
         }

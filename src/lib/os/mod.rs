@@ -18,7 +18,7 @@ pub use disk::{Disk, FolderDisk};
 pub use durable::{
     DiskSpace, LockFile, boot_id, disk_space, is_out_of_files, remove_tree, replace_file, sync_all, sync_folder, write_file,
 };
-pub use file::{FileSlice, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
+pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
 pub use memory::PrivateMemory;

@@ -6,7 +6,7 @@ use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 
 use super::super::segment::Kind;
 use super::*;
-use crate::os::{FileSlice, LogFile};
+use crate::os::{FileSlice, LogFile, Uncached};
 
 /// Takes a file out of the page cache; returns whether the file system lets that happen.
 fn evict(path: &Path) -> bool {
@@ -66,4 +66,37 @@ fn a_look_up_by_time_does_not_wait_for_the_disk() {
     check(&[Kind::TimeIndex, Kind::Index, Kind::Log], 300, |log| {
         Ok(log.offset_for_time(WallMs(NOW.0 + 300), log.end(), ReadFrom::Memory)?.expect("is there").offset.get())
     });
+}
+
+#[test]
+fn a_long_read_does_not_ask_the_disk_for_its_end_first() {
+    const ON_DISK: u64 = 4 << 20;
+    const BYTES_MAX: usize = 6 << 20;
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for i in 0..8000 {
+        log.append_as_leader(&batch(&[&[1; 1000]], NOW.0 + i), epoch(0), NOW).expect("appends");
+    }
+    log.close(NOW).expect("closes");
+    let log = open(folder.path(), &config(&[]), CLEAN);
+    let file = File::open(Kind::Log.path(&log.folder, Offset::ZERO)).expect("opens");
+    file.sync_all().expect("syncs");
+    let (slice, has_more) = loop {
+        posix_fadvise(&file, ON_DISK.cast_signed(), 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+        if !log.active().file(&log.folder).expect("opens").lacks(BYTES_MAX as u64) {
+            return println!("left out: this system has everything at hand, or does not say what it lacks");
+        }
+        match log.read_and_see(Offset::ZERO, BYTES_MAX, log.end(), true, ReadFrom::Memory) {
+            Err(ReadError::OnDisk(Uncached::Slice(slice))) if ON_DISK <= slice.position => panic!("it asks for {slice:?}"),
+            Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
+            read => break read.expect("reads"),
+        }
+    };
+    let slice = slice.expect("is there");
+    assert!(slice.file.lacks(slice.bytes_len as u64));
+    assert!(has_more);
+    assert!((BYTES_MAX - 8192..=BYTES_MAX).contains(&slice.bytes_len), "{slice:?}");
+    let next = split_batches(&slice.to_vec().expect("reads")).map(|batch| batch.expect("is whole").header().last_offset() + 1).last();
+    let following = log.read(offset(next.expect("a batch")), 1, log.end(), true).expect("reads").expect("is there");
+    assert_eq!(following.position, slice.bytes_len as u64);
 }
