@@ -60,13 +60,15 @@ mod tests {
     use super::*;
     use crate::types::BrokerId;
 
+    const RECORDS: &str = "t-0/00000000000000000000.log";
+
     /// A cluster that runs, with the records of one node beside its state and those of another elsewhere.
     fn cluster(folder: &Path) -> (Home, ClusterState) {
         let home = Home::at(&folder.join("dev"));
         home.make().unwrap();
         let node = |id: i32, data: PathBuf| {
-            fs::create_dir_all(&data).unwrap();
-            fs::write(data.join("records"), "kept").unwrap();
+            fs::create_dir_all(data.join("t-0")).unwrap();
+            fs::write(data.join(RECORDS), "kept").unwrap();
             let id = BrokerId::new(id).unwrap();
             let mut node = NodeState::new(id, data, log_of(&home, id));
             (node.port, node.port_fixed, node.wanted) = (9092, true, Wanted::Running);
@@ -85,8 +87,8 @@ mod tests {
         let (home, state) = cluster(folder.path());
         let copy = Home::at(&folder.path().join("backup"));
         let secret = home.secret().unwrap();
-        fs::create_dir_all(copy.folder().join("node-1")).unwrap();
-        for file in ["cluster.json", "secret", "node-1/records"] {
+        fs::create_dir_all(copy.folder().join("node-1/t-0")).unwrap();
+        for file in ["cluster.json", "secret", &format!("node-1/{RECORDS}")] {
             fs::copy(home.folder().join(file), copy.folder().join(file)).unwrap();
         }
         let cluster = Cluster::open(&copy).await.unwrap();
@@ -95,7 +97,7 @@ mod tests {
         cluster.remove().unwrap();
         assert!(!copy.exists());
         assert_eq!(home.read().unwrap(), Some(state.clone()));
-        assert!(state.nodes.iter().all(|node| node.data.join("records").exists()));
+        assert!(state.nodes.iter().all(|node| node.data.join(RECORDS).exists()));
     }
 
     #[tokio::test]
@@ -107,7 +109,7 @@ mod tests {
         let cluster = Cluster::open(&moved).await.unwrap();
         assert_eq!((cluster.state().name.as_str(), moved.secret().unwrap()), ("shop", secret));
         assert_eq!(cluster.state().living(), state.living());
-        assert!(cluster.state().nodes.iter().all(|node| node.data.join("records").exists() && node.port_fixed));
+        assert!(cluster.state().nodes.iter().all(|node| node.data.join(RECORDS).exists() && node.port_fixed));
     }
 
     #[test]
