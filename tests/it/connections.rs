@@ -126,6 +126,48 @@ fn there_are_as_many_connections_as_there_may_be() {
     assert!(third.read_frame().unwrap().is_some());
 }
 
+/// More than the buffers of two sockets hold: who has sent so much knows that the node reads it.
+const LARGE_BYTES: usize = 64 << 20;
+
+/// An ApiVersions request of so many bytes with its length before it: what follows its header is not looked at in a version that nobody has.
+fn padded_request(bytes_len: usize) -> Vec<u8> {
+    let mut request = [&u32::try_from(bytes_len).unwrap().to_be_bytes()[..], &[0, 18, 0, 99]].concat();
+    request.resize(4 + bytes_len, 0);
+    request
+}
+
+#[test]
+fn large_requests_wait_for_memory_and_small_ones_do_not() {
+    let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
+    let [mut holder, mut large, mut small] = [(); 3].map(|()| Raw::connect(node.address()).unwrap());
+    holder.send_bytes(&padded_request(LARGE_BYTES)[..LARGE_BYTES]).unwrap();
+    let request = padded_request(300_000);
+    large.send_bytes(&[&padded_request(100), &request[..]].concat()).unwrap();
+    assert!(large.read_frame().unwrap().is_some(), "what was asked before is answered");
+    small.send_bytes(&padded_request(200_000)).unwrap();
+    assert!(small.read_frame().unwrap().is_some());
+    large.set_answer_max(Duration::from_millis(100));
+    assert!(large.read_frame().is_err(), "it waits until there is memory");
+    drop(holder);
+    large.set_answer_max(LONG);
+    assert!(large.read_frame().unwrap().is_some());
+}
+
+#[test]
+fn the_limit_on_requests_holds_for_what_was_read_before() {
+    let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
+    let mut clients = [(); 5].map(|()| Raw::connect(node.address()).unwrap());
+    // The beginning of another request keeps each connection from being idle.
+    let request = [padded_request(LARGE_BYTES), vec![0]].concat();
+    let rise_kib = node.peak_rise_kib(|| {
+        for client in &mut clients {
+            client.send_bytes(&request).unwrap();
+            assert!(client.read_frame().unwrap().is_some());
+        }
+    });
+    assert!(rise_kib << 10 < 3 * LARGE_BYTES as u64, "{rise_kib} KiB");
+}
+
 #[test]
 fn connections_are_taken_at_the_rate_that_is_set() {
     let settings = ["--set", "max.connection.creation.rate=1", "--set", "quota.window.num=2"];

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -25,6 +26,7 @@ use super::login;
 use super::node::Node;
 use super::outbox::{self, Answers, Outbox, Sent};
 use super::presence::{Absent, Presence};
+use super::request_memory::Share;
 use super::turn::{Turn, Unwritten};
 use crate::client::peer::Gate;
 use crate::types::{BrokerId, limits};
@@ -101,6 +103,7 @@ async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
         way,
         inbox: BytesMut::new(),
         read_bytes: READ_BYTES_MIN,
+        share: None,
         outbox: Outbox::default(),
         waiting: VecDeque::new(),
         unasked: 0,
@@ -135,6 +138,8 @@ struct Connection {
     way: Way,
     inbox: BytesMut,
     read_bytes: usize,
+    /// What the frame that begins the inbox has of the node's memory for requests.
+    share: Option<Share>,
     outbox: Outbox,
     /// Answers that come after those of the outbox, in order. The first one waits.
     waiting: VecDeque<Place>,
@@ -188,9 +193,9 @@ impl From<Absent> for End {
 const PRODUCE: [u8; 2] = [0, 0];
 
 /// The outcome, where it is there at once.
-async fn poll_once(work: &mut Later) -> Option<Result<Answers, Close>> {
-    poll_fn(|task| match work.as_mut().poll(task) {
-        Poll::Ready(answers) => Poll::Ready(Some(answers)),
+async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
+    poll_fn(|task| match Pin::new(&mut work).poll(task) {
+        Poll::Ready(done) => Poll::Ready(Some(done)),
         Poll::Pending => Poll::Ready(None),
     })
     .await
@@ -214,12 +219,29 @@ impl Connection {
                 self.share_thread().await?;
             }
             self.flush().await?;
+            self.take_share().await?;
             match self.waiting.is_empty() {
                 true => self.read().await?,
                 false => self.read_or_answer().await?,
             }
             self.keep_pause().await?;
         }
+    }
+
+    /// Where memory for requests is limited, waits until there is some for a client's frame that has begun to arrive and is larger than any read
+    /// of small ones. Those are never held back: heartbeats and commits go on.
+    async fn take_share(&mut self) -> Result<(), End> {
+        let (Way::Client, Some(memory), None) = (&self.way, &self.cx.node.request_memory, &self.share) else { return Ok(()) };
+        let Some(length) = self.frame_length()?.filter(|length| READ_BYTES_MAX < *length) else { return Ok(()) };
+        let memory = Arc::clone(memory);
+        self.share = poll_once(pin!(Arc::clone(&memory).take(length))).await;
+        if self.share.is_none() {
+            // What was asked before does not wait with it.
+            self.answer_all_but(0).await?;
+            self.flush().await?;
+            self.share = Some(self.presence.wait_for(self.line.socket(), memory.take(length)).await?);
+        }
+        Ok(())
     }
 
     /// The socket of a client that is quicker than this node is never empty, so nothing that is awaited here would ever let others run.
@@ -289,7 +311,12 @@ impl Connection {
             return Ok(None);
         }
         self.inbox.advance(4);
-        Ok(Some(self.inbox.split_to(length).freeze()))
+        let frame = self.inbox.split_to(length).freeze();
+        if self.share.take().is_some() {
+            // Its memory goes with the frame: kept for the next one, it would count nowhere.
+            self.inbox = BytesMut::from(self.inbox.as_ref());
+        }
+        Ok(Some(frame))
     }
 
     /// The length of the frame that begins the buffer, when it is known.

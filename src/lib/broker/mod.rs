@@ -30,6 +30,7 @@ mod producer_ids;
 mod quorum;
 mod quotas;
 mod replication;
+mod request_memory;
 mod rights;
 mod sessions;
 mod tasks;

@@ -18,6 +18,7 @@ use super::peers::Peers;
 use super::producer_ids::ProducerIds;
 use super::quorum::{Parts, QuorumHandle};
 use super::quotas::Quotas;
+use super::request_memory::RequestMemory;
 use super::rights::authorizer_of;
 use super::server::{ServerConfig, StartError};
 use super::sessions::FetchSessions;
@@ -51,6 +52,8 @@ pub struct Node {
     pub producer_ids: ProducerIds,
     /// What clients have used of their quotas here.
     pub quotas: Quotas,
+    /// What their large requests may take while they arrive; without it there is no limit.
+    pub(super) request_memory: Option<Arc<RequestMemory>>,
     /// How clients log in; where there is no way they need not.
     pub sasl: Vec<SaslMechanism>,
     /// How they speak TLS; without it they do not.
@@ -105,6 +108,7 @@ impl Node {
             transactions: TxnCoordinators::default(),
             producer_ids: ProducerIds::default(),
             quotas: Quotas::new(Windows { count: settings.quota_windows_count, ms: settings.quota_window_ms }),
+            request_memory: settings.queued_request_bytes_max.map(RequestMemory::new),
             sasl,
             tls,
             authorizer,

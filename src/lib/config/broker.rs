@@ -25,6 +25,8 @@ pub struct BrokerConfig {
     pub default_replication_factor: i16,
     /// The largest request.
     pub socket_request_bytes_max: usize,
+    /// What the large requests of all clients take while they arrive.
+    pub queued_request_bytes_max: Option<usize>,
     /// When an idle connection is closed.
     pub connections_idle_ms_max: Option<u64>,
     /// Connections of clients at most.
@@ -208,6 +210,7 @@ impl BrokerConfig {
             num_partitions: int("num.partitions"),
             default_replication_factor: short("default.replication.factor"),
             socket_request_bytes_max: count("socket.request.max.bytes"),
+            queued_request_bytes_max: Some(count("queued.max.request.bytes")).filter(|bytes_max| 0 < *bytes_max),
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
             connections_max: count("max.connections"),
             connections_per_address_max: count("max.connections.per.ip"),
