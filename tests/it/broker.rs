@@ -2,6 +2,7 @@
 //! still there after a stop.
 
 use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -15,7 +16,10 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use nix::libc::O_NONBLOCK;
 use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
@@ -300,6 +304,24 @@ fn synced_records_do_not_vouch_for_their_segment() {
     assert!(until("it is noted anew", LONG, noted).contains("t 0 0\n"));
     node.stop();
     assert!(noted().unwrap().contains("t 0 0\n"));
+}
+
+/// One after the other, a thousand partitions would be synced seconds after `flush.ms`.
+#[test]
+fn syncs_that_are_due_by_time_do_not_wait_for_each_other() {
+    let node = Node::start_with(&["--set", "log.flush.interval.ms=0", "--set", "num.partitions=2"]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    with_topic(&mut raw, "t");
+    // A sync opens this file, and stands still until somebody opens the other end.
+    let pipe_of = |index: i32| node.data().join(format!("t-{index}/{:020}.txnindex", 0));
+    for index in [1, 0] {
+        mkfifo(&pipe_of(index), Mode::S_IRWXU).unwrap();
+        // Without acks no request asks for a sync.
+        let mut request = produce("t", 0, batch(0, 100));
+        request.topic_data[0].partition_data[0].index = index;
+        raw.send(7, &request).unwrap();
+    }
+    until("the second one is begun", LONG, || File::options().write(true).custom_flags(O_NONBLOCK).open(pipe_of(1)).ok());
 }
 
 #[test]

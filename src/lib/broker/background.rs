@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::os::PrivateMemory;
 
+use super::flushes::Flushes;
 use super::node::Node;
 
 /// How often each log is asked what is due: settings that are given in milliseconds are kept to about that.
@@ -20,16 +21,22 @@ const MEMORY_EVERY: Duration = Duration::from_secs(10);
 /// Runs until it is dropped.
 pub async fn housekeeping(node: Arc<Node>) {
     let mut retention_at = node.clock().tick().plus_ms(node.settings().retention_check_ms);
+    // Not the node's: a request that waits for a sync is not to stand in line behind thousands for which nobody does.
+    let flushes = Flushes::default();
     loop {
         tokio::time::sleep(HOUSEKEEPING_EVERY).await;
-        let node = node.clone();
         let now = node.clock().tick();
         let retention = retention_at <= now;
         if retention {
             retention_at = now.plus_ms(node.settings().retention_check_ms);
         }
-        // A log in trouble refuses appends itself; here is nobody who could be told.
-        let _ = tokio::task::spawn_blocking(move || node.partitions.housekeeping(&node.clock, retention)).await;
+        let own = node.clone();
+        let due = tokio::task::spawn_blocking(move || own.partitions.housekeeping(&own.clock, retention)).await.unwrap_or_default();
+        let begun: Vec<_> = due.iter().map(|(partition, end)| flushes.begin(partition, *end, node.clock().wall())).collect();
+        for flush in begun {
+            // A log whose sync failed refuses appends itself.
+            flush.succeeds().await;
+        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Syncs that somebody waits for (`flush.messages`): those of different partitions run beside each other, and all who wait for one partition
-//! share a sync. Must never know when one is due.
+//! Syncs that a topic asks for (`flush.messages`, `flush.ms`): those of different partitions run beside each other, and all who wait for one
+//! partition share a sync. Must never know when one is due.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::partition::Partition;
 use crate::types::limits::FLUSHES_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 
-/// Those of one node.
+/// Those that stand in one line.
 #[derive(Debug)]
 pub struct Flushes {
     threads: Arc<Semaphore>,

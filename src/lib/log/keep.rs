@@ -8,7 +8,7 @@ use super::append::EPOCH_FILE;
 use super::error::io_at;
 use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
-use super::{FlushJob, Log, LogError, ReadFrom};
+use super::{Log, LogError, ReadFrom};
 use crate::os::{Appender, WriteBack, remove_tree, write_file};
 use crate::types::{Offset, WallMs};
 
@@ -25,8 +25,8 @@ const EXPIRY_LOOKS: u64 = 144;
 pub struct Housekeeping {
     /// Files to remove.
     pub removal: Option<Removal>,
-    /// What `flush.ms` or `flush.messages` want on the disk; hand the outcome to [`Log::flushed`].
-    pub flush: Option<FlushJob>,
+    /// The log's end, where `flush.ms` or `flush.messages` want what lies below on the disk now ([`Log::flush_job`]).
+    pub flush_to: Option<Offset>,
     /// What the disk may begin to write.
     pub write_back: Option<WriteBack>,
     /// Whether the log's start moved.
@@ -90,13 +90,8 @@ impl Log {
         if !keeps_spare && let Some(spare) = self.spare_set_aside() {
             removal.get_or_insert_default().paths.push(spare);
         }
-        let due = !self.poisoned && self.flush_due(now);
-        let flush = match due.then(|| self.flush_job()).transpose() {
-            // It is tried again. Nobody else would delete what was taken out of the log.
-            Err(_) if removal.is_some() => None,
-            flush => flush?.flatten(),
-        };
-        Ok(Housekeeping { removal, flush, write_back, start_moved: start < self.start })
+        let flush_to = (!self.poisoned && self.flush_due(now)).then_some(self.end);
+        Ok(Housekeeping { removal, flush_to, write_back, start_moved: start < self.start })
     }
 
     /// Appends wait while all producers are looked at, so the more there are, the more seldom it is done.

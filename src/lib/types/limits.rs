@@ -91,7 +91,7 @@ pub const LOADED_PARTITIONS_MAX: usize = 256;
 pub const LOADS_MAX: u32 = 8;
 /// Groups and brokers whose settings one request is told: any name has some, a few kilobytes of them.
 pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
-/// Partitions that are synced at a time for requests that wait: each takes a thread.
+/// Partitions that are synced at a time for requests that wait, and as many for `flush.ms`: each takes a thread.
 pub const FLUSHES_AT_ONCE_MAX: usize = 32;
 /// Access rules that one answer to DeleteAcls tells once more because several filters mean them.
 pub const ACLS_REPEATED_MAX: usize = 10_000;

@@ -66,7 +66,7 @@ impl Partition {
     }
 
     /// Runs a flush on this thread and takes note of it.
-    pub fn flush(&self, job: FlushJob, now: WallMs) -> Result<(), LogError> {
+    fn flush(&self, job: FlushJob, now: WallMs) -> Result<(), LogError> {
         let flushed = job.run();
         match &mut self.lock().log {
             Some(log) => log.flushed(flushed, now),

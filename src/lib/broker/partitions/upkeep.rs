@@ -1,14 +1,17 @@
 //! The rounds over all partitions of a node, each on a blocking thread. Must never know what is due: the logs say that.
 
-use crate::log::{Log, LogError, Removal};
-use crate::types::Clock;
+use std::sync::Arc;
+
+use crate::log::{Log, LogError};
+use crate::types::{Clock, Offset};
 
 use super::{Partition, Partitions};
 
 impl Partitions {
-    /// Rolls, syncs and, where it is time for it, retention that are due, of all partitions. Blocks.
-    pub fn housekeeping(&self, clock: &dyn Clock, retention: bool) -> Result<(), LogError> {
-        self.round(|partition| self.housekeeping_of(partition, clock, retention))
+    /// Rolls and, where it is time for it, retention that are due, of all partitions. Blocks. Returns those that are to be synced, and how far.
+    pub fn housekeeping(&self, clock: &dyn Clock, retention: bool) -> Vec<(Arc<Partition>, Offset)> {
+        let table = self.table();
+        table.partitions().filter_map(|one| self.housekeeping_of(one, clock, retention).map(|end| (Arc::clone(one), end))).collect()
     }
 
     /// Waits until [`Partitions::flush_closed`] may have something to do.
@@ -31,20 +34,19 @@ impl Partitions {
         self.table().partitions().map(|partition| work(partition)).fold(Ok(()), Result::and)
     }
 
-    fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Result<(), LogError> {
+    /// A log in trouble refuses appends itself; here is nobody who could be told.
+    fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Option<Offset> {
         let due = partition.housekeeping(clock.wall(), retention);
         if partition.with_log(Log::is_poisoned) == Some(true) {
             self.folder.distrust();
         }
-        let due = due?;
+        let due = due.ok()?;
         if let Some(write_back) = due.write_back {
             write_back.run();
         }
-        // The removal first: it makes room, and nobody else would run it if the flush failed.
-        let removed = due.removal.map_or(Ok(()), Removal::run);
-        if let Some(flush) = due.flush {
-            partition.flush(flush, clock.wall())?;
+        if let Some(removal) = due.removal {
+            let _ = removal.run();
         }
-        removed
+        due.flush_to
     }
 }

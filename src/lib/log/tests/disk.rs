@@ -120,7 +120,7 @@ fn closed_segments_are_synced_without_the_active_one() {
     for _ in 0..7 {
         log.append_as_leader(&batch(&[&[1; 300_000]], NOW.0), epoch(0), NOW).expect("appends");
     }
-    assert!(log.housekeeping(NOW, log.end(), false).expect("keeps house").flush.is_none());
+    assert!(log.housekeeping(NOW, log.end(), false).expect("keeps house").flush_to.is_none());
     let flushed = log.closed_flush_job().expect("is fine").expect("two are closed").run();
     log.flushed(flushed, WallMs(NOW.0 + 900)).expect("is fine");
     assert_eq!(log.recovery_point(), offset(6));
