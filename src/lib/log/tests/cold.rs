@@ -21,15 +21,20 @@ fn evict(path: &Path) -> bool {
     is_gone && (path.extension() != Some("log".as_ref()) || file.bytes_len().ok().map(|len| len - 1).is_some_and(can_tell))
 }
 
+/// A log with so many batches of this one value, which it remembers nothing of.
+fn reopened(folder: &Path, batches_count: i64, value: &[u8]) -> Log {
+    let mut log = open(folder, &config(&[]), CLEAN);
+    for i in 0..batches_count {
+        log.append_as_leader(&batch(&[value], NOW.0 + i), epoch(0), NOW).expect("appends");
+    }
+    log.close(NOW).expect("closes");
+    open(folder, &config(&[]), CLEAN)
+}
+
 /// With each of these files on the disk alone, the look-up names what it lacks, and finds `want` once that is loaded.
 fn check(kinds: &[Kind], want: i64, look_up: impl Fn(&Log) -> Result<i64, ReadError>) {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut log = open(folder.path(), &config(&[]), CLEAN);
-    for i in 0..1000 {
-        log.append_as_leader(&batch(&[&[1; 5000]], NOW.0 + i), epoch(0), NOW).expect("appends");
-    }
-    log.close(NOW).expect("closes");
-    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    let mut log = reopened(folder.path(), 1000, &[1; 5000]);
     for kind in kinds {
         let (mut evicted_count, mut loads_count) = (0, 0);
         // A disk may be so quick that a read which does not wait for it gets its bytes all the same.
@@ -61,6 +66,24 @@ fn a_look_up_by_offset_does_not_wait_for_the_disk() {
     });
 }
 
+/// A reader that is left short of the high watermark would be told that there is more, and come again for the last few records.
+#[test]
+fn a_long_read_ends_where_it_may_though_that_is_on_the_disk() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = reopened(folder.path(), 8000, &[1; 1000]);
+    for upper in (5000..5005).map(offset) {
+        let whole = log.read(Offset::ZERO, usize::MAX, upper, true).expect("reads").expect("is there");
+        evict(&Kind::Log.path(&log.folder, Offset::ZERO));
+        let (slice, has_more) = loop {
+            match log.read_and_see(Offset::ZERO, usize::MAX, upper, true, ReadFrom::Memory) {
+                Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
+                read => break read.expect("reads"),
+            }
+        };
+        assert_eq!((slice.expect("is there").bytes_len, has_more), (whole.bytes_len, false));
+    }
+}
+
 #[test]
 fn a_look_up_by_time_does_not_wait_for_the_disk() {
     check(&[Kind::TimeIndex, Kind::Index, Kind::Log], 300, |log| {
@@ -73,12 +96,7 @@ fn a_long_read_does_not_ask_the_disk_for_its_end_first() {
     const ON_DISK: u64 = 4 << 20;
     const BYTES_MAX: usize = 6 << 20;
     let folder = tempfile::tempdir().expect("a folder");
-    let mut log = open(folder.path(), &config(&[]), CLEAN);
-    for i in 0..8000 {
-        log.append_as_leader(&batch(&[&[1; 1000]], NOW.0 + i), epoch(0), NOW).expect("appends");
-    }
-    log.close(NOW).expect("closes");
-    let log = open(folder.path(), &config(&[]), CLEAN);
+    let log = reopened(folder.path(), 8000, &[1; 1000]);
     let file = File::open(Kind::Log.path(&log.folder, Offset::ZERO)).expect("opens");
     file.sync_all().expect("syncs");
     let (slice, has_more) = loop {
