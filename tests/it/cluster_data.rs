@@ -64,12 +64,12 @@ fn a_folder_of_somebody_else_is_no_data_folder() {
     let place = Place::new();
     let folder = place.path("project/node-1");
     fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join("work"), "of a year").unwrap();
+    fs::write(folder.join("klog-work"), "of a year").unwrap();
     let up = format!("up -d -n 1 --port auto --data {}", place.path("project").display());
     place.cluster(&up).bad(1, &["project/node-1", "no node's", "--data DIR"]);
-    assert!(folder.join("work").exists() && is_empty(&place.clusters()));
+    assert!(folder.join("klog-work").exists() && is_empty(&place.clusters()));
     // A disk of its own has this folder from the beginning.
-    fs::rename(folder.join("work"), folder.join("lost+found")).unwrap();
+    fs::rename(folder.join("klog-work"), folder.join("lost+found")).unwrap();
     place.cluster(&up).good();
 }
 

@@ -38,7 +38,13 @@ pub fn is_foreign(data: &Path) -> bool {
     let names = names_in(data);
     // A node that came no further has a lock alone. File systems have a folder of their own.
     let is_nothing = |name: &String| [".lock", "lost+found"].contains(&name.as_str());
-    !names.iter().all(is_nothing) && !names.iter().any(|name| name == META || name.starts_with("klog-"))
+    !names.iter().all(is_nothing) && !names.iter().any(|name| is_node_file(name) && !is_nothing(name))
+}
+
+/// Whether a node keeps something of this name beside its partitions, or writes it to replace that.
+fn is_node_file(name: &str) -> bool {
+    let replaced = name.strip_suffix(".tmp").unwrap_or(name);
+    replaced == META || NODE_FILES.contains(&replaced)
 }
 
 /// Whether the node with this data folder has a part in a quorum already, whose log says who votes.
@@ -71,8 +77,9 @@ fn remove_own(data: &Path) -> io::Result<()> {
     for entry in entries {
         let (path, is_folder) = (entry.path(), entry.file_type()?.is_dir());
         let Ok(name) = entry.file_name().into_string() else { continue };
-        let replaced = name.strip_suffix(".tmp").filter(|_| !is_folder).unwrap_or(&name);
-        if replaced == META || NODE_FILES.contains(&replaced) || (is_folder && is_partition(&name, &path)) {
+        // A node replaces files alone.
+        let is_copy = is_folder && name.ends_with(".tmp");
+        if (is_node_file(&name) && !is_copy) || (is_folder && is_partition(&name, &path)) {
             if is_folder { remove_tree(&path) } else { fs::remove_file(&path) }?;
         }
     }
