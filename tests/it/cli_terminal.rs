@@ -51,6 +51,13 @@ fn a_question_for_a_password_that_is_broken_off_leaves_the_terminal_as_it_was() 
         asking.press(typed);
         assert_ne!(asking.ended(), Some(0));
     }
+    // A name is looked up by a thread of its own, which could take the signal.
+    let mut by_name = Command::new(env!("CARGO_BIN_EXE_klog"));
+    by_name.args(["user", "create", "alice", "-b", &format!("localhost:{}", node.port())]);
+    let asking = Terminal::start(by_name);
+    asking.shows("New password of alice:");
+    asking.signal(Signal::SIGTERM);
+    assert_eq!(asking.ended(), None, "the signal ends it");
     check(&node, &["user", "list", "--no-headers"], "");
 }
 

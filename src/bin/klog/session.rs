@@ -10,6 +10,7 @@ use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Client, ClientConfig, ClientError};
 use klog::cluster::{self, ClusterError};
+use nix::sys::signal::SigSet;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::cmd::cluster::failure;
@@ -36,7 +37,9 @@ pub struct Session {
 impl Session {
     /// Connects with what the flags say. One thread does, for a verb that asks and answers.
     pub fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Session> {
-        let runtime = Builder::new_current_thread().enable_all().build().context("starting the runtime")?;
+        // Signals are for that thread, which may hold them back, and not for one that looks up a name.
+        let deafen = || _ = SigSet::all().thread_block();
+        let runtime = Builder::new_current_thread().on_thread_start(deafen).enable_all().build().context("starting the runtime")?;
         Ok(Session { told_when_slow: Some(talk), ..Session::connect(runtime, config(matches, talk)?)? })
     }
 

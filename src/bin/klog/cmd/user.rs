@@ -5,9 +5,12 @@ use std::os::fd::AsFd;
 
 use clap::ArgMatches;
 use klog::client::{Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential};
-use nix::sys::signal::{Signal, killpg, raise};
+use nix::sys::signal::{SigSet, SigmaskHow, Signal, killpg, raise};
+use nix::sys::signalfd::SignalFd;
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
 use nix::unistd::tcgetpgrp;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::retry_on_intr;
 use serde_json::json;
 
 use super::topic::{names, number, text};
@@ -176,7 +179,7 @@ fn ask(question: &str) -> Result<String, Failure> {
     let silence = Silence::begin();
     let _ = write!(io::stderr(), "{question}");
     let _ = io::stderr().flush();
-    let line = line_of_terminal();
+    let line = silence.wait_for_line().and_then(|()| line_of_terminal());
     let is_interrupted = line.as_ref().is_ok_and(|line| silence.is_ended_by_interrupt(line));
     drop(silence);
     let _ = writeln!(io::stderr());
@@ -204,11 +207,16 @@ fn interrupt() {
     };
 }
 
-/// A terminal that does not echo until this is dropped. A signal would end us before that, so ^C is the end of a line meanwhile.
-struct Silence(Option<Termios>);
+/// A terminal that does not echo until this is dropped. A signal would end us before that, so ^C is the end of a line meanwhile, and what others
+/// send is held back.
+struct Silence {
+    before: Option<Termios>,
+    mask_before: Option<SigSet>,
+}
 
 impl Silence {
     fn begin() -> Silence {
+        let mask_before = Silence::held().thread_swap_mask(SigmaskHow::SIG_BLOCK).ok();
         let stdin = io::stdin();
         let before = tcgetattr(stdin.as_fd()).ok();
         if let Some(before) = &before {
@@ -217,7 +225,20 @@ impl Silence {
             silent.control_chars[SpecialCharacterIndices::VEOL as usize] = Silence::interrupt_key(before);
             let _ = tcsetattr(stdin.as_fd(), SetArg::TCSAFLUSH, &silent);
         }
-        Silence(before)
+        Silence { before, mask_before }
+    }
+
+    fn held() -> SigSet {
+        Signal::SIGTERM | Signal::SIGINT
+    }
+
+    /// An error where a signal comes first. That takes its course when this is dropped.
+    fn wait_for_line(&self) -> io::Result<()> {
+        let (stdin, signals) = (io::stdin(), SignalFd::new(&Silence::held())?);
+        let mut waited = [PollFd::new(&signals, PollFlags::IN), PollFd::new(&stdin, PollFlags::IN)];
+        retry_on_intr(|| poll(&mut waited, None))?;
+        let [signalled, _] = waited;
+        if signalled.revents().is_empty() { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
     }
 
     fn interrupt_key(before: &Termios) -> u8 {
@@ -225,14 +246,17 @@ impl Silence {
     }
 
     fn is_ended_by_interrupt(&self, line: &[u8]) -> bool {
-        self.0.as_ref().is_some_and(|before| line.last() == Some(&Silence::interrupt_key(before)))
+        self.before.as_ref().is_some_and(|before| line.last() == Some(&Silence::interrupt_key(before)))
     }
 }
 
 impl Drop for Silence {
     fn drop(&mut self) {
-        if let Some(before) = &self.0 {
+        if let Some(before) = &self.before {
             let _ = tcsetattr(io::stdin().as_fd(), SetArg::TCSANOW, before);
+        }
+        if let Some(mask) = &self.mask_before {
+            let _ = mask.thread_set_mask();
         }
     }
 }
