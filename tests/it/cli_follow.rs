@@ -9,7 +9,7 @@ use std::thread;
 use nix::sys::signal::Signal;
 
 use crate::cli_consume::Following;
-use crate::cli_records::{check, klog, ok};
+use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
 
 /// The way to a node, which can be cut: connections end, and new ones end at once.
@@ -159,6 +159,21 @@ fn a_member_that_reads_up_to_an_end_needs_none_of_what_was_added() {
     assert_eq!(until("it ended", LONG, || member.child.try_wait().unwrap()).code(), Some(0));
     // Nothing of it is lost for who comes next.
     check(&node, &["consume", "t", "-g", "g", "-e"], "later\n");
+}
+
+/// One partition is done while the other is still read, and more of the first one was fetched ahead.
+#[test]
+fn a_member_commits_nothing_behind_its_end() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["produce", "t", "-p", "0", "-X", "batch.size=1"], lines(1..=200).as_bytes());
+    ok(&node, &["produce", "t", "-p", "1", "-X", "batch.size=1"], format!("{:0500}\n", 0).repeat(20).as_bytes());
+    for order in [&[][..], &["--order", "time"]] {
+        let group = order.len().to_string();
+        let arguments = ["consume", "t", "-g", &group, "-o", "0:20", "-X", "max.partition.fetch.bytes=1000"];
+        ok(&node, &[&arguments, order].concat(), b"");
+        check(&node, &["group", "export", &group], "t,0,20\nt,1,20\n");
+    }
 }
 
 #[test]
