@@ -143,6 +143,59 @@ fn who_follows_reads_a_topic_that_is_made_again() {
     following.expect("2\n");
 }
 
+fn remake(node: &Node, topic: &str, records: &str) {
+    ok(node, &["topic", "delete", topic, "-y"], b"");
+    ok(node, &["produce", topic], records.as_bytes());
+}
+
+/// The group would never get the first records of the new one.
+#[test]
+fn a_position_in_a_deleted_topic_is_not_committed_to_the_next_of_its_name() {
+    for protocol in ["classic", "consumer"] {
+        let node = Node::start();
+        ok(&node, &["produce", "t"], b"1\n2\n3\n");
+        let mut member = Following::start(&node, &["t", "-g", "g", "-c", "3", "--protocol", protocol]);
+        prints(&mut member, "1\n", || remake(&node, "t", "a\nb\nc\nd\n"), "2\n3\n");
+        assert_eq!(member.ended().0, Some(0));
+        check(&node, &["consume", "t", "-g", "g", "-e"], "a\nb\nc\nd\n");
+    }
+}
+
+/// It would wait for an end that the new one may never have, or pass off records of both for one topic's.
+#[test]
+fn an_end_in_a_deleted_topic_is_none_in_the_next_of_its_name() {
+    for group in [&[][..], &["-g", "g"]] {
+        let node = Node::start();
+        ok(&node, &["produce", "t"], b"1\n");
+        let mut reading = Following::start(&node, &[&["t", "-o", "0:3", "--timeout", "30s"], group].concat());
+        reading.expect("1\n");
+        // However slow the machine is, it does not find the topic gone for good.
+        reading.signal(Signal::SIGSTOP);
+        remake(&node, "t", "a\nb\nc\n");
+        reading.signal(Signal::SIGCONT);
+        let (code, rest, stderr) = reading.ended();
+        assert_eq!((code, rest.as_str()), (Some(1), ""), "{stderr}");
+        assert!(stderr.contains("t-0 was not read to its end: its topic was deleted and made again"), "{stderr}");
+        check(&node, &["consume", "t", "-g", "g", "-e"], "a\nb\nc\n");
+    }
+}
+
+#[test]
+fn a_member_that_follows_commits_in_the_topic_that_was_made_again() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n");
+    let mut member = Following::start(&node, &["t", "-g", "g"]);
+    member.expect("1\n");
+    let is_committed = || (klog(&node, &["group", "export", "g"], b"").stdout == b"t,0,1\n").then_some(());
+    until("it commits", LONG, is_committed);
+    member.signal(Signal::SIGSTOP);
+    remake(&node, "t", "a\n");
+    until("the group has forgotten the old one", LONG, || is_committed().xor(Some(())));
+    member.signal(Signal::SIGCONT);
+    member.expect("a\n");
+    until("it commits the same number again", LONG, is_committed);
+}
+
 /// Ends were pinned before: the member that has the new partition would wait for an end that there is not.
 #[test]
 fn a_member_that_reads_up_to_an_end_needs_none_of_what_was_added() {

@@ -174,6 +174,7 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::UnknownTopic { topic } => {
             failed("unknown_topic").hint(format!("klog topic create {topic} makes it, klog topic list shows what there is"))
         }
+        ClientError::Remade { .. } => failed("topic_remade").hint("the same command reads the new one"),
         ClientError::UnknownPartition { .. } => failed("unknown_partition"),
         ClientError::NoLeader { .. } => failed("no_leader").hint("klog topic describe shows the replicas"),
         ClientError::OffsetOutOfRange { .. } | ClientError::NoOffset { .. } | ClientError::Truncated { .. } => {

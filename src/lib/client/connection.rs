@@ -377,7 +377,7 @@ impl Drop for Connection {
 /// The newest version that we use of requests whose newest ones ask for what we do not have: names of topics, where ids are the only
 /// way from 10 on; or a broker feature that is not released (InitProducerId 6).
 fn newest_used(api: ApiKey) -> i16 {
-    if matches!(api, ApiKey::OffsetCommit | ApiKey::OffsetFetch) {
+    if api == ApiKey::OffsetFetch {
         9
     } else if api == ApiKey::InitProducerId {
         5

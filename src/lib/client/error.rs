@@ -108,6 +108,12 @@ pub enum ClientError {
         /// Its name.
         topic: TopicName,
     },
+    /// A partition that was to be read up to an end, and is another topic's by now. For callers that hear of [`Event::Remade`](super::Event::Remade).
+    #[error("{tp} was not read to its end: its topic was deleted and made again meanwhile")]
+    Remade {
+        /// The partition.
+        tp: TopicPartition,
+    },
     /// A partition that the topic does not have.
     #[error("topic '{}' has {}, so there is no partition {}", tp.topic, partitions_text(*partitions_count), tp.partition)]
     UnknownPartition {
@@ -292,6 +298,7 @@ impl ClientError {
             ClientError::UnknownPartition { tp, partitions_count } => {
                 ClientError::UnknownPartition { tp: tp.clone(), partitions_count: *partitions_count }
             }
+            ClientError::Remade { tp } => ClientError::Remade { tp: tp.clone() },
             ClientError::NoLeader { tp } => ClientError::NoLeader { tp: tp.clone() },
             ClientError::OffsetOutOfRange { tp, offset } => ClientError::OffsetOutOfRange { tp: tp.clone(), offset: *offset },
             ClientError::NoOffset { tp } => ClientError::NoOffset { tp: tp.clone() },

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::ArgMatches;
 use hdrhistogram::Histogram;
-use klog::client::{Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer};
+use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer};
 use klog::types::{TopicName, TopicPartition};
 use serde_json::{Value, json};
 
@@ -293,6 +293,7 @@ fn each_record(event: Event, mut see: impl FnMut(&[u8]) -> ControlFlow<()>) -> a
             Ok(())
         }
         Event::Failed { error, .. } => Err(error.into()),
+        Event::Remade(tps) => tps.into_iter().try_for_each(|tp| Err(ClientError::Remade { tp }.into())),
         // Only groups have them.
         Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => Ok(()),
     }

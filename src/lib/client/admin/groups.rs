@@ -10,7 +10,7 @@ use super::{Admin, ClientError, Each, by_topic};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
 use crate::client::{Client, GroupProtocol, Topics};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
 };
@@ -27,6 +27,11 @@ use crate::wire::error::ErrorCode;
 
 /// The newest version of OffsetCommit that says how long the offsets are kept.
 const KEPT_FOR_MAX: i16 = 4;
+/// Its newest version that names topics.
+const NAMES_MAX: i16 = 9;
+
+/// Which of all topics that ever had its name a partition belongs to.
+pub(crate) type TopicIds = BTreeMap<TopicPartition, TopicId>;
 
 /// A group in the list of all.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -161,42 +166,49 @@ impl Client {
         committed(group, response)
     }
 
+    /// Where `ids` has all partitions, brokers that can refuse an offset in a topic that has been made again since.
     pub(crate) async fn commit_as(
         &self,
         group: &str,
         membership: &Membership,
         offsets: &[(TopicPartition, CommittedOffset)],
+        ids: &TopicIds,
         kept_for: Option<Duration>,
     ) -> Result<Each<TopicPartition, ()>, ClientError> {
-        let topic = |(name, partitions): (String, Vec<(i32, CommittedOffset)>)| CommitTopic {
-            name,
-            partitions: partitions.into_iter().map(|(index, committed)| commit_partition(index, committed)).collect(),
-            ..CommitTopic::default()
-        };
+        let id_of = |tp: &TopicPartition| ids.get(tp).copied().unwrap_or(TopicId::ZERO);
+        let mut topics: BTreeMap<(&str, TopicId), Vec<CommitPartition>> = BTreeMap::new();
+        for (tp, committed) in offsets {
+            topics.entry((tp.topic.as_str(), id_of(tp))).or_default().push(commit_partition(tp.partition.get(), committed.clone()));
+        }
+        let topic = |((name, topic_id), partitions): ((&str, _), _)| CommitTopic { name: name.to_owned(), topic_id, partitions };
         let request = OffsetCommitRequest {
             group_id: group.to_owned(),
             generation_id_or_member_epoch: membership.generation.unwrap_or(-1),
             member_id: membership.member_id.clone(),
             group_instance_id: membership.instance_id.clone(),
             retention_time_ms: kept_for.map_or(-1, |kept_for| i64::try_from(kept_for.as_millis()).unwrap_or(i64::MAX)),
-            topics: by_topic(offsets).into_iter().map(topic).collect(),
+            topics: topics.into_iter().map(topic).collect(),
         };
         let code = |r: &OffsetCommitResponse| {
             let mut codes = r.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
             codes.find(|code| is_elsewhere(ErrorCode::from(*code))).unwrap_or(0)
         };
-        let version_max = if kept_for.is_some() { KEPT_FOR_MAX } else { i16::MAX };
+        let version_max = match kept_for {
+            Some(_) => KEPT_FOR_MAX,
+            None if offsets.iter().all(|(tp, _)| ids.contains_key(tp)) => i16::MAX,
+            None => NAMES_MAX,
+        };
         let response = self.at_coordinator_of(&Coordinated::Group(group.to_owned()), version_max, &request, code, is_elsewhere).await?;
         let mut answers = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
-                let Some(tp) = known_partition(&topic.name, partition.partition_index) else { continue };
-                answers.insert(tp, partition.error_code);
+                answers.insert((topic.name.as_str(), topic.topic_id, partition.partition_index), partition.error_code);
             }
         }
         let done = |tp: &TopicPartition| {
-            let code = answers.get(tp).copied().unwrap_or(ErrorCode::UnknownServerError.code());
-            ClientError::check(|| format!("{}, {tp}", subject(group)), code, None)
+            let index = tp.partition.get();
+            let code = answers.get(&(tp.topic.as_str(), TopicId::ZERO, index)).or_else(|| answers.get(&("", id_of(tp), index)));
+            ClientError::check(|| format!("{}, {tp}", subject(group)), code.copied().unwrap_or(ErrorCode::UnknownServerError.code()), None)
         };
         Ok(offsets.iter().map(|(tp, _)| (tp.clone(), done(tp))).collect())
     }
@@ -336,7 +348,7 @@ impl Admin {
         offsets: &[(TopicPartition, CommittedOffset)],
         kept_for: Option<Duration>,
     ) -> Result<Each<TopicPartition, ()>, ClientError> {
-        self.client.commit_as(group, &Membership::default(), offsets, kept_for).await
+        self.client.commit_as(group, &Membership::default(), offsets, &TopicIds::new(), kept_for).await
     }
 
     /// Deletes groups that have no members.

@@ -61,6 +61,9 @@ pub enum Event {
     Revoked(BTreeSet<TopicPartition>),
     /// The group took these partitions away already; what was read of them can no longer be committed.
     Lost(BTreeSet<TopicPartition>),
+    /// The topic of these partitions was deleted and made again. They are read from their start; what the caller knows of their positions and
+    /// ends is void, and commits from before this event are refused by brokers that take topics by their ids (OffsetCommit 10).
+    Remade(BTreeSet<TopicPartition>),
     /// A partition cannot be read any more. It comes after all that was read of it; the others go on. Where its topic was gone and is there
     /// again, a member of a group hears it as [`Event::Assigned`].
     Failed {
@@ -259,6 +262,7 @@ impl Consumer {
     ) -> impl Future<Output = Result<CommittedEach, ClientError>> + Send + use<> {
         let (client, board, offsets) = (self.client.clone(), Arc::clone(&self.board), offsets.to_vec());
         let joined = self.group.is_some();
+        let ids = self.board.state().topic_ids(offsets.iter().map(|(tp, _)| tp), &client.cluster());
         async move {
             if offsets.is_empty() {
                 return Ok(CommittedEach::new());
@@ -266,7 +270,7 @@ impl Consumer {
             loop {
                 let moved = board.epoch_moved.notified();
                 let membership = speaker(&board, joined)?;
-                let each = client.commit_as(group_id(&board)?, &membership, &offsets, None).await?;
+                let each = client.commit_as(group_id(&board)?, &membership, &offsets, &ids, None).await?;
                 let is_stale = |error: &ClientError| error.code() == Some(ErrorCode::StaleMemberEpoch);
                 let stale = each.iter().any(|(_, done)| done.as_ref().is_err_and(is_stale));
                 // The coordinator gave us a new epoch, and its answer is on the way (KIP-848).

@@ -4,7 +4,7 @@
 //! One fetch per broker is in flight at any time, while what the last one brought is handed out. A new one leaves as long as less than
 //! `queued.max.messages.kbytes` wait for the caller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::fetched::{AbortedRange, Marks};
 use super::reading::{Board, Reading};
 use super::session::{Ask, Asked, Session};
-use super::{Fetched, Position};
+use super::{Event, Fetched, Position};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{Admin, Client, ClientError, ConsumerConfig, Isolation, Lane, OffsetReset, OffsetSpec, Target, backoff};
@@ -150,7 +150,7 @@ impl Reader {
     fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>>, bool) {
         let cluster = self.client.cluster();
         let mut by_leader: BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
-        let (mut lost, mut reborn) = (Vec::new(), Vec::new());
+        let (mut lost, mut reborn) = (Vec::new(), BTreeSet::new());
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
         let unreachable = state.unreachable.clone();
@@ -179,7 +179,7 @@ impl Reader {
             };
             reading.missing_since = None;
             if topic.and_then(|topic| topic.id).is_some_and(|id| reading.is_reborn(id)) {
-                reborn.push(tp.clone());
+                reborn.insert(tp.clone());
                 continue;
             }
             let leader = partition.leader.filter(|leader| cluster.brokers.contains_key(leader));
@@ -201,7 +201,9 @@ impl Reader {
         if !reborn.is_empty() {
             reborn.iter().for_each(|tp| state.add(tp, Position::Earliest));
             state.drop_stale();
+            state.tell(Event::Remade(reborn));
             self.board.changed.notify_one();
+            self.board.arrived.notify_one();
         }
         drop(state);
         for (tp, token, error) in lost {

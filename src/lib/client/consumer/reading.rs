@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::{Event, Fetched, Position};
-use crate::client::admin::Membership;
+use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, Tried, lock};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
@@ -289,6 +289,17 @@ impl State {
         self.partitions.insert(tp.clone(), reading);
     }
 
+    /// The topics that the caller's positions in these partitions are of, where it is known. Until it has heard that one was made again, that is
+    /// the one before.
+    pub(super) fn topic_ids<'a>(&self, tps: impl Iterator<Item = &'a TopicPartition>, cluster: &Cluster) -> TopicIds {
+        let id_of = |tp: &TopicPartition| {
+            let Lives([last, before]) = self.partitions.get(tp).map(|reading| reading.lives).unwrap_or_default();
+            let is_untold = self.events.iter().any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
+            if is_untold { before } else { last.or_else(|| cluster.topics.get(&tp.topic)?.id) }
+        };
+        tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect()
+    }
+
     /// Stops reading partitions.
     pub(super) fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.partitions.retain(|tp, _| !partitions.contains(tp));
@@ -359,7 +370,7 @@ impl State {
 fn is_rebalance(event: &Event) -> bool {
     match event {
         Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => true,
-        Event::Records(_) | Event::Failed { .. } => false,
+        Event::Records(_) | Event::Remade(_) | Event::Failed { .. } => false,
     }
 }
 

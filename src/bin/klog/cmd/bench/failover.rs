@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{Consumer, Event, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
+use klog::client::{ClientError, Consumer, Event, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
 use klog::cluster::{Cluster, Home, ThrowAway, VARIABLE};
 use klog::types::{BrokerId, TopicName};
 use serde_json::json;
@@ -256,6 +256,7 @@ impl Place {
                     })?;
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
+                Some(Event::Remade(tps)) => tps.into_iter().try_for_each(|tp| Err(ClientError::Remade { tp }))?,
                 // Only groups have the others.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) | None => (),
             }

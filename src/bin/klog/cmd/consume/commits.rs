@@ -58,9 +58,12 @@ impl Commits {
         self.known.insert(tp.clone(), at);
     }
 
-    /// A partition is no longer ours: what the group has of it is others' affair.
+    /// A partition is no longer ours, or no longer the same: nothing is known of what the group has of it, whatever answer is still to come.
     pub fn forget(&mut self, tp: &TopicPartition) {
         self.known.remove(tp);
+        if let Some((said, _)) = &mut self.asked {
+            said.remove(tp);
+        }
     }
 
     /// Takes the answer to the last commit, and sends the next one without waiting. Call it when it [is due](Commits::is_due). Fails where
@@ -139,7 +142,8 @@ impl Refusal {
                 | ErrorCode::UnknownMemberId
                 | ErrorCode::FencedMemberEpoch
                 | ErrorCode::StaleMemberEpoch
-                | ErrorCode::UnknownTopicOrPartition,
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::UnknownTopicId,
             ) => Refusal::Void,
             Some(ErrorCode::RebalanceInProgress) => Refusal::ForNow,
             Some(_) | None if error.is_retriable() => Refusal::ForNow,

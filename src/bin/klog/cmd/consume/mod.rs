@@ -320,6 +320,7 @@ impl Reading<'_> {
                 self.lose(&partitions, plan, partitions.len() == self.consumer.assignment().len());
             }
             Event::Lost(partitions) => self.lose(&partitions, plan, self.consumer.assignment().is_empty()),
+            Event::Remade(partitions) => self.remade(&partitions, plan)?,
             Event::Failed { tp, error } => self.fail(&tp, error, plan)?,
         }
         Ok(false)
@@ -490,13 +491,38 @@ impl Reading<'_> {
         }
         for tp in partitions {
             self.ours.remove(tp);
-            self.out.forget(tp);
-            self.commits.forget(tp);
-            if let Some(merge) = &mut self.merge {
-                merge.forget(tp);
-            }
+            self.forget(tp);
             plan.lost(tp);
         }
+    }
+
+    /// Whatever is known of positions in a partition counts no more.
+    fn forget(&mut self, tp: &TopicPartition) {
+        self.out.forget(tp);
+        self.commits.forget(tp);
+        if let Some(merge) = &mut self.merge {
+            merge.forget(tp);
+        }
+    }
+
+    /// These partitions are another topic's of the same name by now. Whoever follows reads that one; an end that was pinned in the old one
+    /// means nothing in it.
+    fn remade(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> Result<(), ClientError> {
+        for tp in partitions {
+            self.forget(tp);
+            if plan.has_end() {
+                self.ours.remove(tp);
+                self.consumer.pause(tp);
+                if plan.open().contains(tp) {
+                    self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+                }
+            }
+        }
+        if !plan.has_end() {
+            let topics: BTreeSet<&TopicName> = partitions.iter().map(|tp| &tp.topic).collect();
+            topics.iter().for_each(|topic| self.talk.note(format!("{topic} was deleted and made again: it is read from its start")));
+        }
+        Ok(())
     }
 
     /// One partition cannot be read. Without any broker none can, and who sets `auto.offset.reset=none` wants to hear of a group without

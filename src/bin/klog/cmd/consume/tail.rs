@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::time::Instant;
 
-use klog::client::{Event, Isolation, Position};
+use klog::client::{ClientError, Event, Isolation, Position};
 use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
 
 use super::held::Held;
@@ -194,12 +194,16 @@ impl Reading<'_> {
                 let next = if flow.is_break() { *end } else { fetched.next_offset() };
                 Ok(vec![(tp, next)])
             }
-            Event::Failed { tp, error } => {
-                self.fail(&tp, error, &mut super::Plan::default())?;
-                Ok(vec![(tp, Offset::new(i64::MAX).unwrap_or_default())])
-            }
+            Event::Failed { tp, error } => Ok(vec![self.give_up(tp, error)?]),
+            Event::Remade(tps) => tps.into_iter().map(|tp| self.give_up(tp.clone(), ClientError::Remade { tp })).collect(),
             // Only groups have them.
             Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => Ok(Vec::new()),
         }
+    }
+
+    /// A partition that cannot be read is as far as any window goes.
+    fn give_up(&mut self, tp: TopicPartition, why: ClientError) -> anyhow::Result<(TopicPartition, Offset)> {
+        self.fail(&tp, why, &mut super::Plan::default())?;
+        Ok((tp, Offset::new(i64::MAX).unwrap_or_default()))
     }
 }

@@ -195,6 +195,13 @@ impl<'a> Relay<'a> {
                     }
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
+                Some(Event::Remade(tps)) => {
+                    if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
+                        return Err(ClientError::Remade { tp: tp.clone() }.into());
+                    }
+                    // Where its earlier records went says nothing of these.
+                    lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
+                }
                 // Only groups have them.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
             }
