@@ -184,6 +184,32 @@ fn partitions_without_their_metadata_are_refused_and_stay() {
     assert_eq!((end(&node, "first"), end(&node, "second")), (1, 3));
 }
 
+/// It looks like an end that a crash has torn, and the topic that was made there like one that was deleted.
+#[test]
+fn partitions_whose_metadata_lost_their_end_are_refused_and_stay() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let mut node = Node::open(&data, &[]);
+    fill(&node, "first", 1);
+    fill(&node, "second", 3);
+    node.kill();
+    let log = data.join("klog-quorum/raft.log");
+    let whole = fs::read(&log).unwrap();
+    let cut = &whole[..whole.windows(6).position(|bytes| bytes == b"second").unwrap()];
+    fs::write(&log, cut).unwrap();
+    // Whoever starts it again and again must not wear the refusal down.
+    for _ in 0..3 {
+        let text = refused(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
+        assert!(text.contains("damaged or missing") && text.contains("klog-applied and klog-broker-epoch"), "{text}");
+    }
+    fs::write(&log, &whole).unwrap();
+    assert_eq!(end(&Node::open(&data, &[]), "second"), 3);
+    // Who has no copy goes on with what is left.
+    fs::write(&log, cut).unwrap();
+    ["klog-applied", "klog-broker-epoch"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+    assert_eq!(end(&Node::open(&data, &[]), "first"), 1);
+}
+
 /// The same for a folder that Apache Kafka wrote, which has no metadata of klog's.
 #[test]
 fn a_folder_of_apache_kafka_stays_as_it_is() {

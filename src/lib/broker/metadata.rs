@@ -68,6 +68,17 @@ pub enum MetadataError {
         /// The folder.
         path: PathBuf,
     },
+    /// The metadata log of a node alone has lost its end.
+    #[error(
+        "{} was written to under newer metadata than it has now: their last {lost_count} change(s) are damaged or missing. Put them back (klog-quorum); or copy what is to be kept, and remove the files klog-applied and klog-broker-epoch to start without them: topics that they made are deleted then",
+        path.display()
+    )]
+    ShortMetadata {
+        /// The folder.
+        path: PathBuf,
+        /// How many entries of the log are known to be lost.
+        lost_count: u64,
+    },
     /// It was written by a klog of before there were clusters.
     #[error("{} was written by an older klog, which kept the metadata in {OLD_LOG}: give another folder (--data)", path.display())]
     TooOld {

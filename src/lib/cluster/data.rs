@@ -19,13 +19,14 @@ pub const META: &str = "meta.properties";
 const OPENING: &str = "klog-opening";
 
 /// What else a node keeps beside its partitions.
-const NODE_FILES: [&str; 11] = [
+const NODE_FILES: [&str; 12] = [
     ".lock",
     ".kafka_cleanshutdown",
     "cleaner-offset-checkpoint",
     "log-start-offset-checkpoint",
     "recovery-point-offset-checkpoint",
     "replication-offset-checkpoint",
+    "klog-applied",
     "klog-boot",
     "klog-broker-epoch",
     "klog-metadata.log",

@@ -14,6 +14,7 @@ use crate::types::{Uuid, limits};
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
 use super::super::partitions::PartitionsError;
+use super::applied;
 use super::driver;
 use super::entry;
 use super::roles::Numbered;
@@ -164,6 +165,7 @@ impl Applier {
         }
         let changed = 0 < self.records_count;
         if changed && self.opened {
+            applied::note(self.node.folder.path(), self.index);
             self.follow();
         }
         self.node.metadata.show(changed.then_some(&self.image), self.index);

@@ -2,6 +2,7 @@
 //! what is asked of the controller while this node is it (`controller.rs`), and `lifecycle.rs` sees that the node is registered and reports.
 //! Owns the ways between them; must never know the rules of the cluster, which the controller has.
 
+mod applied;
 mod applier;
 mod asking;
 mod controller;
@@ -36,7 +37,7 @@ use crate::types::{BrokerEpoch, BrokerId, Uuid, limits};
 
 use super::node::Node;
 use super::peers::Peers;
-use super::server::ServerConfig;
+use super::server::{ServerConfig, StartError};
 use applier::{Applier, ApplierInbox};
 use driver::{Driver, DriverInbox, DriverQueue, TICK};
 use roles::Roles;
@@ -80,7 +81,7 @@ pub struct Parts {
 
 impl QuorumHandle {
     /// Opens the quorum's files. Nothing runs yet.
-    pub fn open(config: &ServerConfig, incarnation: Uuid, election_ms: u64, data: &Path) -> Result<(QuorumHandle, Parts), RaftError> {
+    pub fn open(config: &ServerConfig, incarnation: Uuid, election_ms: u64, data: &Path) -> Result<(QuorumHandle, Parts), StartError> {
         let disk = FolderDisk::open(&data.join(FOLDER)).map_err(|error| RaftError::Io { error })?;
         let voters = match &config.cluster {
             Some(cluster) => cluster.voters.keys().copied().collect(),
@@ -98,6 +99,7 @@ impl QuorumHandle {
             seed: u64::from_le_bytes(seed),
         };
         let quorum = Quorum::open(disk, quorum)?;
+        applied::check(data, &quorum.status())?;
         let (driver, driver_queue) = DriverInbox::new();
         let (applier, applier_queue) = channel();
         let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_ASKS_MAX);
