@@ -271,3 +271,14 @@ fn lines_that_are_there_can_be_measured() {
         assert!(output.status.code() == Some(status) && stderr.contains(told), "{arguments:?}: {stderr}");
     }
 }
+
+/// A group is found by the hash of its name over all of them.
+#[test]
+fn the_topic_of_groups_gets_no_more_partitions() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n");
+    check(&node, &["consume", "t", "-g", "g", "-e"], "1\n");
+    let grown = klog(&node, &["topic", "grow", "__consumer_offsets", "+1"], b"");
+    assert!(String::from_utf8_lossy(&grown.stderr).contains("keeps its number of partitions"), "{grown:?}");
+    check(&node, &["group", "export", "g"], "t,0,1\n");
+}

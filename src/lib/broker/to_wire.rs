@@ -21,7 +21,7 @@ pub fn refusal(refusal: &Refusal) -> ErrorCode {
         Refusal::Exists { .. } => ErrorCode::TopicAlreadyExists,
         Refusal::UnknownTopic { .. } | Refusal::UnknownPartition { .. } => ErrorCode::UnknownTopicOrPartition,
         Refusal::UnknownTopicId { .. } => ErrorCode::UnknownTopicId,
-        Refusal::PartitionsNotPositive | Refusal::NoIncrease { .. } => ErrorCode::InvalidPartitions,
+        Refusal::PartitionsNotPositive | Refusal::NoIncrease { .. } | Refusal::FixedPartitions { .. } => ErrorCode::InvalidPartitions,
         Refusal::TooManyPartitions { .. } | Refusal::TooManyMatches => ErrorCode::PolicyViolation,
         Refusal::ReplicationNotPositive | Refusal::TooFewNodes { .. } | Refusal::ReplicationChanges { .. } => {
             ErrorCode::InvalidReplicationFactor

@@ -504,6 +504,12 @@ pub enum Refusal {
         /// How many were asked for.
         asked: i32,
     },
+    /// Groups and transactions find their partition of such a topic by the number of all.
+    #[error("Internal topic {name} keeps its number of partitions: groups and transactions would not find what it has of them any more.")]
+    FixedPartitions {
+        /// The topic.
+        name: String,
+    },
     /// More partitions than one request may make.
     #[error("{asked} partitions in one request; at most {} are made at once.", limits::PARTITIONS_PER_REQUEST_MAX)]
     TooManyPartitions {

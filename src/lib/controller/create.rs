@@ -258,6 +258,9 @@ fn partitions_one(
     if more.count <= now {
         return Err(Refusal::NoIncrease { topic: more.topic.clone(), now, asked: more.count });
     }
+    if topic.name.is_internal() {
+        return Err(Refusal::FixedPartitions { name: more.topic.clone() });
+    }
     let new_count = usize::try_from(more.count - now).unwrap_or(usize::MAX);
     let asked = made.saturating_add(new_count);
     if limits::PARTITIONS_PER_REQUEST_MAX < asked {
