@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use klog::wire::api::ApiKey;
+use klog::wire::records::{BatchView, Compression};
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -281,4 +282,18 @@ fn the_topic_of_groups_gets_no_more_partitions() {
     let grown = klog(&node, &["topic", "grow", "__consumer_offsets", "+1"], b"");
     assert!(String::from_utf8_lossy(&grown.stderr).contains("keeps its number of partitions"), "{grown:?}");
     check(&node, &["group", "export", "g"], "t,0,1\n");
+}
+
+#[test]
+fn a_copy_is_packed_as_its_source() {
+    let node = Node::start();
+    // Unpacked it is three times what either topic takes.
+    let line = "a".repeat(3_000_000) + "\n";
+    ok(&node, &["produce", "a", "-z", "zstd"], line.as_bytes());
+    for (to, more, codec) in [("b", &[][..], Compression::Zstd), ("c", &["-X", "compression.type=lz4"], Compression::Lz4)] {
+        ok(&node, &[&["topic", "copy", "a", to], more].concat(), b"");
+        assert!(ok(&node, &["consume", to, "-e"], b"") == line.as_bytes());
+        let stored = std::fs::read(node.data().join(format!("{to}-0/{:020}.log", 0))).unwrap();
+        assert_eq!(BatchView::first(&stored).unwrap().header().attributes.compression(), Ok(codec));
+    }
 }

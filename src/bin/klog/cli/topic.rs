@@ -195,7 +195,8 @@ const APPLY: Verb = Verb {
 const COPY: Verb = Verb {
     name: "copy",
     about: "Make a topic like another one, with its records",
-    more: "Keys, values, headers and timestamps stay as they are; so do partitions where both topics have equally many.\n\n\
+    more: "Keys, values, headers and timestamps stay as they are; so do partitions where both topics have equally many, and \
+           the codec unless -X compression.type names one.\n\n\
            With --txn every record comes exactly once, however often the copy is stopped, killed or run again: records and \
            positions go in the same transactions, the positions as those of a group named ID. Brokers forget these a week after the \
            last run (offsets.retention.minutes).",

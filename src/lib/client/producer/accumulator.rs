@@ -91,6 +91,14 @@ pub(super) struct Accumulator {
     pub(super) setback: Arc<super::Setback>,
 }
 
+/// What one writer keeps from record to record.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pen {
+    pub(super) now: Now,
+    /// See [`TopicWriter::pack_as`](super::TopicWriter::pack_as).
+    pub(super) compression: Compression,
+}
+
 /// The time that records without one get. Reading the clock for each would cost as much as storing it, so one reading does for some
 /// records of a batch; a new batch reads anew.
 #[derive(Clone, Copy, Debug, Default)]
@@ -198,10 +206,10 @@ impl Accumulator {
         self.leaderless.store(!all_led, Ordering::Release);
     }
 
-    /// How batches are packed.
-    pub(super) fn options(&self) -> BatchOptions {
+    /// How batches are packed: with `otherwise` where `compression.type` names no codec.
+    pub(super) fn options(&self, otherwise: Compression) -> BatchOptions {
         let (compression, level) = match self.config.compression {
-            Codec::None => (Compression::None, None),
+            Codec::None => (otherwise, None),
             Codec::Gzip(level) => (Compression::Gzip, level),
             Codec::Snappy => (Compression::Snappy, None),
             Codec::Lz4 => (Compression::Lz4, None),
@@ -216,7 +224,7 @@ impl Accumulator {
         self: &Arc<Self>,
         queue: &Arc<PartitionQueue>,
         record: &NewRecord<'_>,
-        now: &mut Now,
+        pen: &mut Pen,
         tag: u64,
         waiter: Option<oneshot::Sender<Result<Stored, ClientError>>>,
     ) -> Result<(), PushError> {
@@ -226,14 +234,14 @@ impl Accumulator {
             if open.charged <= open.builder.bytes_len() + record_len(record) {
                 self.charge(&mut open.charged, open.builder.bytes_len() + record_len(record), false)?;
             }
-            let timestamp = record.timestamp.map_or_else(|| now.read(), |at| at.0);
+            let timestamp = record.timestamp.map_or_else(|| pen.now.read(), |at| at.0);
             if let Ok(nth) = open.builder.append(timestamp, record.key, record.value, record.headers) {
                 tag_run(&mut open.tags, tag);
                 open.waiters.extend(waiter.map(|waiter| (nth, waiter)));
                 return Ok(());
             }
         }
-        self.push_opening(queue, &mut state, record, now, tag, waiter)
+        self.push_opening(queue, &mut state, record, pen, tag, waiter)
     }
 
     #[cold]
@@ -242,7 +250,7 @@ impl Accumulator {
         queue: &Arc<PartitionQueue>,
         state: &mut QueueState,
         record: &NewRecord<'_>,
-        now: &mut Now,
+        pen: &mut Pen,
         tag: u64,
         waiter: Option<oneshot::Sender<Result<Stored, ClientError>>>,
     ) -> Result<(), PushError> {
@@ -256,10 +264,10 @@ impl Accumulator {
         let mut charged = 0;
         self.charge(&mut charged, bytes_len, true)?;
         // A new batch may come after a pause of any length.
-        *now = Now::default();
-        let timestamp = record.timestamp.map_or_else(|| now.read(), |at| at.0);
+        pen.now = Now::default();
+        let timestamp = record.timestamp.map_or_else(|| pen.now.read(), |at| at.0);
         let buffer = lock(&self.spare).pop().unwrap_or_default();
-        let mut builder = BatchBuilder::with_buffer(self.options(), buffer);
+        let mut builder = BatchBuilder::with_buffer(self.options(pen.compression), buffer);
         if builder.append(timestamp, record.key, record.value, record.headers).is_err() {
             self.discharge(charged);
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
@@ -458,7 +466,7 @@ mod tests {
         let (accumulator, topic) = (Arc::new(Accumulator::new(ProducerConfig::default())), TopicName::new("t").expect("a name"));
         for partition in (0..20_000).filter_map(PartitionIndex::new) {
             let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
-            accumulator.push(&queue, &NewRecord::default(), &mut Now::default(), 0, None).expect("room");
+            accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
         }
     }
 
@@ -471,7 +479,7 @@ mod tests {
         let value = vec![0; 100_000];
         let push = |queue| {
             let record = NewRecord { value: Some(&value), ..NewRecord::default() };
-            accumulator.push(queue, &record, &mut Now::default(), 0, None)
+            accumulator.push(queue, &record, &mut Pen::default(), 0, None)
         };
         push(&queues[0]).expect("room");
         let Err(PushError::Full { bytes_len }) = push(&queues[1]) else { panic!("two do not fit") };

@@ -149,7 +149,7 @@ impl Sender {
     /// Too large for the topic: its halves may not be.
     fn halve(&mut self, tp: &TopicPartition, batch: Batch) {
         let half = batch.records_count / 2;
-        let parts = batch.split(self.accumulator.options(), self.stamp(), 2, |nth| usize::from(half <= nth));
+        let parts = batch.split(&self.accumulator, self.stamp(), 2, |nth| usize::from(half <= nth));
         self.accumulator.split();
         if let Some(lane) = self.lanes.get_mut(tp) {
             for part in parts {
@@ -164,7 +164,7 @@ impl Sender {
             answer.record_errors.iter().map(|error| (error.batch_index, error.batch_index_error_message.clone())).collect();
         let words = refused.values().flatten().next().cloned().or_else(|| answer.error_message.clone());
         let from = batch.sequence;
-        let mut parts = batch.split(self.accumulator.options(), self.stamp(), 2, |nth| usize::from(!refused.contains_key(&nth)));
+        let mut parts = batch.split(&self.accumulator, self.stamp(), 2, |nth| usize::from(!refused.contains_key(&nth)));
         self.accumulator.split();
         let (Some(kept), Some(bad)) = (parts.pop(), parts.pop()) else { return };
         if let Some(lane) = self.lanes.get_mut(tp) {

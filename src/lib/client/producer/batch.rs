@@ -69,12 +69,13 @@ impl Batch {
     /// The first part keeps the memory that was charged.
     pub(super) fn split(
         self,
-        options: BatchOptions,
+        accumulator: &Accumulator,
         identity: Option<Identity>,
         parts_count: usize,
         place: impl Fn(i32) -> usize,
     ) -> Vec<Batch> {
-        let options = BatchOptions { bytes_max: i32::MAX as usize, ..options };
+        let packed = BatchView::first(&self.bytes).and_then(|batch| batch.header().attributes.compression());
+        let options = BatchOptions { bytes_max: i32::MAX as usize, ..accumulator.options(packed.expect("a sealed batch is one")) };
         let empty =
             || OpenBatch { builder: BatchBuilder::new(options), tags: Vec::new(), waiters: Vec::new(), opened: self.opened, charged: 0 };
         let mut opens: Vec<OpenBatch> = (0..parts_count).map(|_| empty()).collect();

@@ -224,7 +224,7 @@ mod tests {
     use super::*;
     use crate::client::ProducerConfig;
     use crate::client::producer::NewRecord;
-    use crate::client::producer::accumulator::{Accumulator, Head, Now};
+    use crate::client::producer::accumulator::{Accumulator, Head, Pen};
     use crate::types::{PartitionIndex, TopicName, TopicPartition};
     use crate::wire::records::BatchView;
 
@@ -240,7 +240,7 @@ mod tests {
         for count in counts {
             for nth in 0..*count {
                 let record = NewRecord { value: Some(b"v"), ..NewRecord::default() };
-                accumulator.push(&queue, &record, &mut Now::default(), nth as u64, None).expect("room");
+                accumulator.push(&queue, &record, &mut Pen::default(), nth as u64, None).expect("room");
             }
             let Head::Ready(open) = queue.head(Instant::now(), true, |opened| opened) else { panic!("a batch is there") };
             let sequence = lane.take_sequence(open.builder.records_count());

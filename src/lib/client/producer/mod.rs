@@ -24,8 +24,8 @@ pub use partitioner::Partitioner;
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, GroupMetadata, lock};
 use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
-use crate::wire::records::Header;
-use accumulator::{Accumulator, Now, PartitionQueue, Topic};
+use crate::wire::records::{Compression, Header};
+use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
 use partitioner::Chooser;
 use sender::Sender;
 use transaction::Transactions;
@@ -133,7 +133,7 @@ pub struct TopicWriter {
     led: Vec<usize>,
     version: usize,
     chooser: Chooser,
-    now: Now,
+    pen: Pen,
     lingers: bool,
 }
 
@@ -187,7 +187,7 @@ impl Producer {
             led,
             version,
             chooser: Chooser::new(config.partitioner, seed(), config.batch_bytes),
-            now: Now::default(),
+            pen: Pen::default(),
             lingers: config.linger.is_some_and(|linger| Duration::from_millis(5) < linger),
         })
     }
@@ -305,6 +305,11 @@ impl TopicWriter {
         Ok((partition, stored))
     }
 
+    /// Batches that this writer begins from now on are packed so, unless `compression.type` names a codec: for who passes records on.
+    pub fn pack_as(&mut self, compression: Compression) {
+        self.pen.compression = compression;
+    }
+
     /// What became of the producer, after [`PushError::Closed`].
     pub fn why_closed(&self) -> ClientError {
         self.accumulator.why_closed()
@@ -350,9 +355,9 @@ impl TopicWriter {
         };
         // Batches that wait long may get their records slowly: then each has its own time.
         if self.lingers {
-            self.now.forget();
+            self.pen.now.forget();
         }
-        self.accumulator.push(queue, record, &mut self.now, tag, waiter)?;
+        self.accumulator.push(queue, record, &mut self.pen, tag, waiter)?;
         Ok(queue.tp.partition)
     }
 }

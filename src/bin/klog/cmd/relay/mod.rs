@@ -319,6 +319,8 @@ fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &C
         timestamp: Some(record.timestamp.unwrap_or(NO_TIME)),
         partition: route.keeps_partitions.then_some(tp.partition),
     };
+    // Unpacked, the copy would take several times the room, and a record that was packed may be too large for the same limit.
+    writer.pack_as(record.batch.compression);
     let tag = record.offset.get().unsigned_abs();
     match writer.push_blocking(&new, tag) {
         Ok(_) => Ok(()),

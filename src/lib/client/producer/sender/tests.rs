@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::client::producer::NewRecord;
-use crate::client::producer::accumulator::{Now, PartitionQueue};
+use crate::client::producer::accumulator::{PartitionQueue, Pen};
 use crate::client::{BrokerInfo, ClientConfig, PartitionInfo, TopicInfo};
 use crate::types::{PartitionIndex, Sequence};
 use crate::wire::api::k00_produce::{ResponsePartitionResponse, ResponseRecordError, ResponseTopic};
@@ -38,7 +38,7 @@ fn sender() -> (Sender, TopicPartition) {
 
 fn push(sender: &Sender, tp: &TopicPartition, tag: u64, value: &[u8]) {
     let record = NewRecord { value: Some(value), ..NewRecord::default() };
-    sender.accumulator.push(&sender.lanes[tp].queue, &record, &mut Now::default(), tag, None).expect("room");
+    sender.accumulator.push(&sender.lanes[tp].queue, &record, &mut Pen::default(), tag, None).expect("room");
 }
 
 fn answer(code: ErrorCode) -> Result<Option<ProduceResponse>, ClientError> {
