@@ -431,3 +431,16 @@ fn who_follows_by_time_waits_for_older_records_that_are_on_their_way() {
     let slow = ["-X", "max.partition.fetch.bytes=100", "-X", "fetch.min.bytes=10000", "-X", "fetch.max.wait.ms=3500"];
     check(&node, &[&["consume", "t", "--order", "time", "--timeout", "3s"][..], &slow].concat(), "10\n20\n30\n");
 }
+
+#[test]
+fn a_segment_that_was_cut_short_is_told_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path(), &["--set", "log.roll.ms=1"]);
+    timed(&node, "0", &[10, 20, 30]);
+    node.stop();
+    fs::File::options().write(true).open(folder.path().join(format!("t-0/{:020}.log", 1))).unwrap().set_len(65).unwrap();
+    let read = klog(&Node::open(folder.path(), &["--set", "log.retention.ms=-1"]), &["consume", "t", "-e"], b"");
+    let stderr = String::from_utf8_lossy(&read.stderr);
+    assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"10\n"[..]), "{stderr}");
+    assert!(stderr.contains("offset 1") && stderr.contains("damaged"), "{stderr}");
+}

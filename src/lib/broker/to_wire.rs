@@ -165,7 +165,9 @@ pub fn outcome(outcome: replica::Outcome) -> ErrorCode {
 pub fn log_read(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        ReadError::Io(_) | ReadError::OnDisk(_) | ReadError::Damaged { .. } => ErrorCode::KafkaStorageError,
+        ReadError::Io(_) | ReadError::OnDisk(_) => ErrorCode::KafkaStorageError,
+        // Consumers give up on this, and say where; after the other they ask again for ever.
+        ReadError::Damaged { .. } => ErrorCode::CorruptMessage,
     }
 }
 
