@@ -143,6 +143,19 @@ fn who_follows_reads_a_topic_that_is_made_again() {
     following.expect("2\n");
 }
 
+/// As under a pager.
+#[test]
+fn a_member_whose_reader_pauses_says_that_records_may_come_again() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n2\n");
+    let mut member = Following::start(&node, &["t", "-g", "g", "-X", "max.poll.interval.ms=2000", "-X", "heartbeat.interval.ms=50"]);
+    member.expect("1\n");
+    let state = || String::from_utf8(ok(&node, &["group", "list"], b"")).unwrap();
+    until("it has left", LONG, || state().contains("Empty").then_some(()));
+    member.expect("2\n");
+    hears(&mut member, "may come again");
+}
+
 fn remake(node: &Node, topic: &str, records: &str) {
     ok(node, &["topic", "delete", topic, "-y"], b"");
     ok(node, &["produce", topic], records.as_bytes());

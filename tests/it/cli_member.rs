@@ -138,3 +138,10 @@ fn a_member_reads_partitions_that_were_added() {
     ok(&node, &["produce", "grown", "-p", "2"], b"2\n");
     until("it reads what was added, too", LONG, || (member.read() == [1, 2]).then_some(()));
 }
+
+#[test]
+fn a_pattern_that_nothing_fits_is_read_to_its_end_without_the_group() {
+    let node = Node::start();
+    check(&node, &["consume", "-r", "none.*", "-g", "g", "--protocol", "consumer", "-e"], "");
+    check(&node, &["group", "list", "--no-headers"], "");
+}

@@ -60,7 +60,9 @@ impl Plan {
                 Some(ends)
             }
         };
-        let mut plan = Plan { known: !in_group, in_group, otherwise: Some(otherwise(from)), unplaced, ..Plan::default() };
+        // Where there is no partition up to an end, a group has nothing to give that would be read.
+        let known = !in_group || (tps.is_empty() && options.range.to.is_some());
+        let mut plan = Plan { known, in_group, otherwise: Some(otherwise(from)), unplaced, ..Plan::default() };
         for tp in &tps {
             let resolved = || {
                 let (start, end) = ends.as_ref()?.of(tp)?;

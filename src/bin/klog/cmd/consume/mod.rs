@@ -319,7 +319,11 @@ impl Reading<'_> {
                 }
                 self.lose(&partitions, plan, partitions.len() == self.consumer.assignment().len());
             }
-            Event::Lost(partitions) => self.lose(&partitions, plan, self.consumer.assignment().is_empty()),
+            Event::Lost(partitions) => {
+                let why = "the group has put us out, as it does where nothing is taken for max.poll.interval.ms";
+                self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
+                self.lose(&partitions, plan, self.consumer.assignment().is_empty());
+            }
             Event::Remade(partitions) => self.remade(&partitions, plan)?,
             Event::Failed { tp, error } => self.fail(&tp, error, plan)?,
         }
