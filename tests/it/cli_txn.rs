@@ -140,6 +140,24 @@ fn a_signal_takes_back_what_was_written() {
     assert!(shown.starts_with("=before|=behind|") && shown.contains(r#""marker":"abort""#), "{shown}");
 }
 
+/// ^C is for all of a pipeline: the input ends in the same moment, and is not whole.
+#[test]
+fn an_end_of_the_input_that_comes_with_a_signal_commits_nothing() {
+    let node = Node::start();
+    for round in 0..20 {
+        let topic = format!("t{round}");
+        ok(&node, &["topic", "create", &topic], b"");
+        let (child, stdin) = writer(&node, &topic, "s");
+        let pid = Pid::from_raw(child.id().cast_signed());
+        kill(pid, Signal::SIGSTOP).unwrap();
+        kill(pid, Signal::SIGINT).unwrap();
+        drop(stdin);
+        kill(pid, Signal::SIGCONT).unwrap();
+        let (code, stderr) = ended(child);
+        assert!(code == Some(1) && stderr.contains("was aborted"), "{round}: {stderr}");
+    }
+}
+
 #[test]
 fn who_takes_the_id_ends_what_was_left_open() {
     let node = Node::start();

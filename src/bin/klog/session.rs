@@ -10,7 +10,7 @@ use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Client, ClientConfig, ClientError};
 use klog::cluster::{self, ClusterError};
-use nix::sys::signal::SigSet;
+use nix::sys::signal::Signal;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::cmd::cluster::failure;
@@ -37,15 +37,13 @@ pub struct Session {
 impl Session {
     /// Connects with what the flags say. One thread does, for a verb that asks and answers.
     pub fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Session> {
-        // Signals are for that thread, which may hold them back, and not for one that looks up a name.
-        let deafen = || _ = SigSet::all().thread_block();
-        let runtime = Builder::new_current_thread().on_thread_start(deafen).enable_all().build().context("starting the runtime")?;
+        let runtime = runtime_of(&mut Builder::new_current_thread())?;
         Ok(Session { told_when_slow: Some(talk), ..Session::connect(runtime, config(matches, talk)?)? })
     }
 
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.
     pub fn open_parallel(target: Target) -> anyhow::Result<Session> {
-        let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().context("starting the runtime")?;
+        let runtime = runtime_of(Builder::new_multi_thread().worker_threads(2))?;
         let session = Session::connect(runtime, target)?;
         session.wait(session.client.reach()).map_err(|error| told(error, &session.named))?;
         Ok(session)
@@ -85,6 +83,12 @@ impl Session {
             answer.await
         })
     }
+}
+
+/// Its threads leave the signals that end a verb to the caller's: that one may hold them back, and knows of one before it does anything else.
+fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
+    let deafen = || _ = (Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP).thread_block();
+    builder.on_thread_start(deafen).enable_all().build().context("starting the runtime")
 }
 
 /// An error of brokers that were not typed says where they come from: an environment may be older than the cluster. A login that a profile

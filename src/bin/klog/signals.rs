@@ -2,6 +2,8 @@
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use klog::cluster::{End, Ends};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -11,6 +13,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub struct Stop {
     asked: watch::Receiver<bool>,
+    has_come: Arc<AtomicBool>,
 }
 
 /// The same for a thread that waits for a file rather than for a future.
@@ -37,6 +40,7 @@ impl Stop {
 
     fn install_with(on_first: impl Fn() + Send + 'static) -> io::Result<Stop> {
         let mut ends = Ends::new()?;
+        let has_come = ends.has_come()?;
         let (sender, asked) = watch::channel(false);
         tokio::spawn(async move {
             loop {
@@ -48,12 +52,13 @@ impl Stop {
                 on_first();
             }
         });
-        Ok(Stop { asked })
+        Ok(Stop { asked, has_come })
     }
 
     /// Whether it was asked.
     pub fn asked(&self) -> bool {
-        *self.asked.borrow()
+        // The task alone knows of one that came while these were installed.
+        self.has_come.load(Ordering::SeqCst) || *self.asked.borrow()
     }
 
     /// Waits until it is asked.

@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -44,6 +46,16 @@ impl Ends {
     pub fn new() -> io::Result<Ends> {
         let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
         Ok(Ends { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())?, hangup })
+    }
+
+    /// What is true from the moment one of them comes: [`Ends::next`] hears of it some wake-ups later.
+    pub fn has_come(&self) -> io::Result<Arc<AtomicBool>> {
+        let has_come = Arc::new(AtomicBool::new(false));
+        for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(self.hangup.as_ref().map(|_| SignalKind::hangup()))
+        {
+            signal_hook::flag::register(kind.as_raw_value(), Arc::clone(&has_come))?;
+        }
+        Ok(has_come)
     }
 
     /// The next one.

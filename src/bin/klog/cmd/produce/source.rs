@@ -110,6 +110,8 @@ impl<'a> Source<'a> {
         }
         loop {
             match self.file.read(&mut self.buffer[self.to..]) {
+                // ^C ends whoever writes into the pipe, too, maybe in the middle of a record.
+                Ok(0) if self.waits && self.stop.asked() => return Ok(Filled::Stopped),
                 Ok(0) => return Ok(Filled::End),
                 Ok(count) => {
                     self.to += count;
