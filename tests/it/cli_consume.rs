@@ -444,3 +444,18 @@ fn a_segment_that_was_cut_short_is_told_at_once() {
     assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"10\n"[..]), "{stderr}");
     assert!(stderr.contains("offset 1") && stderr.contains("damaged"), "{stderr}");
 }
+
+#[test]
+fn the_time_that_a_reader_takes_is_no_silence() {
+    let node = Node::start();
+    // More than a pipe holds, and less than is gathered for one write.
+    let line = "a".repeat(100_000) + "\n";
+    ok(&node, &["produce", "t"], line.as_bytes());
+    let mut reading = Following::start(&node, &["t", "-c", "2", "--timeout", "8s"]);
+    reading.stdout.fill_buf().unwrap();
+    // This one takes as long, and has nothing to read.
+    check(&node, &["consume", "t", "-o", "end", "--timeout", "8s"], "");
+    reading.expect(&line);
+    ok(&node, &["produce", "t"], b"last\n");
+    reading.expect("last\n");
+}

@@ -122,6 +122,12 @@ impl Fetched {
         &self.marks
     }
 
+    /// Whether there was more to read at that moment than the fetch had room for.
+    pub fn is_behind(&self) -> bool {
+        let stable = self.marks.last_stable.filter(|_| self.isolation == Isolation::ReadCommitted);
+        stable.or(self.marks.high_watermark).is_some_and(|end| self.next < end)
+    }
+
     /// Bytes as they travelled.
     pub fn bytes_len(&self) -> usize {
         self.records.len()

@@ -209,8 +209,9 @@ impl Reading<'_> {
         if !plan.has_end() || !output::is_out_of_sight() {
             progress.clear();
         }
-        let mut last_record = Instant::now();
-        let (mut outside_since, mut outside_told) = (last_record, false);
+        // For how long records were waited for in vain. The time that a slow reader takes is no part of it.
+        let mut silent = Duration::ZERO;
+        let (mut outside_since, mut outside_told) = (Instant::now(), false);
         let mut cut_off = false;
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
@@ -222,9 +223,13 @@ impl Reading<'_> {
                 event = self.consumer.poll(wait) => event?,
                 () = stop.wait() => break,
             };
+            let waited = asked_at.elapsed();
             if let Some(merge) = &mut self.merge {
-                merge.waits(asked_at.elapsed());
+                merge.waits(waited);
             }
+            // What a filter looks for may lie further on in what is there already.
+            let is_behind = matches!(&event, Some(Event::Records(fetched)) if fetched.is_behind());
+            silent = if is_behind { Duration::ZERO } else { silent + waited };
             let before = self.printer.printed;
             match event {
                 None => {
@@ -242,7 +247,7 @@ impl Reading<'_> {
                 }
             }
             if before < self.printer.printed {
-                last_record = Instant::now();
+                silent = Duration::ZERO;
                 progress.set(self.printer.printed);
             } else if self.out.reader_is_gone() {
                 // The next write would say so, and may never come.
@@ -252,7 +257,7 @@ impl Reading<'_> {
                 outside_since = Instant::now();
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
-                last_record = Instant::now();
+                silent = Duration::ZERO;
                 if !outside_told && TOLD_AFTER <= outside_since.elapsed() {
                     outside_told = true;
                     self.talk.note("the group has given us nothing yet: it may wait for a member that is gone (klog group describe)");
@@ -260,7 +265,7 @@ impl Reading<'_> {
             }
             // Who follows would take what is held for all that there is.
             let holds = || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::holds_records);
-            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= last_record.elapsed()) && !holds() {
+            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= silent) && !holds() {
                 full = self.emit(options.count, plan, true)?;
                 return if full { Ok(self.outcome()) } else { self.timed_out(options, plan) };
             }
