@@ -145,3 +145,16 @@ fn a_pattern_that_nothing_fits_is_read_to_its_end_without_the_group() {
     check(&node, &["consume", "-r", "none.*", "-g", "g", "--protocol", "consumer", "-e"], "");
     check(&node, &["group", "list", "--no-headers"], "");
 }
+
+/// It would end well, with nothing read.
+#[test]
+fn who_reads_to_an_end_waits_for_what_a_dead_member_has() {
+    let short = ["min.heartbeat.interval.ms=100", "heartbeat.interval.ms=100", "min.session.timeout.ms=5000", "session.timeout.ms=5000"];
+    let short = short.map(|setting| format!("--set=group.consumer.{setting}"));
+    let node = Node::start_with(&short.each_ref().map(String::as_str));
+    ok(&node, &["produce", "t"], lines(1..=3).as_bytes());
+    let dead = Member::start(&node, &["t", "-g", "g", "-X", "enable.auto.commit=false"]);
+    until("it reads", LONG, || (dead.read().len() == 3).then_some(()));
+    drop(dead);
+    check(&node, &["consume", "t", "-g", "g", "--protocol", "consumer", "-e"], &lines(1..=3));
+}

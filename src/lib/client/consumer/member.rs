@@ -137,15 +137,25 @@ impl Member {
             Some(target) => self.take_over(target).await,
             None => {
                 self.board.regain(&self.client.cluster());
-                // Others learn with their next heartbeat what they have to give up for us; only then it is sure that we get nothing.
-                if !self.told && 2 * self.interval < self.joined.elapsed() {
+                let is_new = !self.told && self.joined.elapsed() <= 2 * self.interval;
+                if !self.told && !is_new && self.is_settled().await {
                     self.told = true;
                     self.board.tell(Event::Assigned(BTreeSet::new()));
                 }
-                let wait = if self.told { self.interval } else { self.interval.min(FIRST_INTERVAL) };
+                let wait = if is_new { self.interval.min(FIRST_INTERVAL) } else { self.interval };
                 tokio::time::sleep(wait).await;
                 Ok(())
             }
+        }
+    }
+
+    /// Whether nobody has anything to give up for us. Others learn of that with their next heartbeat; one that died keeps it until its session
+    /// is over. A coordinator that will never say is not waited for.
+    async fn is_settled(&self) -> bool {
+        let described = self.client.admin().describe_groups(std::slice::from_ref(&self.group)).await;
+        match described.and_then(|each| each.into_iter().map(|(_, group)| group).next().transpose()) {
+            Ok(group) => group.is_none_or(|group| !matches!(group.state.as_str(), "Assigning" | "Reconciling")),
+            Err(error) => !error.is_retriable(),
         }
     }
 
