@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use klog::wire::api::ApiKey;
 
 use crate::between::Watched;
-use crate::cli_records::{check, klog, ok};
+use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
 
 /// A mirror that follows, and what it says.
@@ -85,4 +85,38 @@ fn a_mirror_that_follows_carries_settings_over_and_takes_them_back() {
     ok(&from, &["topic", "config", "unset", "t", "retention.ms"], b"");
     // What was set in the target alone stays.
     shown("max.message.bytes\t5000\ttopic\nretention.ms\t604800000\tdefault\n");
+}
+
+#[test]
+fn a_refused_record_leaves_no_gap_and_nothing_comes_twice_for_it() {
+    let large = format!("k:{}\n", "x".repeat(3000));
+    for (setting, refused) in [("max.message.bytes=2000", large.as_str()), ("cleanup.policy=compact", "keyless\n")] {
+        let (from, to) = (Node::start(), Node::start());
+        ok(&to, &["topic", "create", "t", "-c", setting], b"");
+        let keyed = |numbers| lines(numbers).replace('\n', ":v\n");
+        for input in [&keyed(1..=300), refused, &keyed(301..=600)] {
+            ok(&from, &[&["produce", "t"][..], if input.contains(':') { &["-K:"] } else { &[] }].concat(), input.as_bytes());
+        }
+        let mirror = ["mirror", from.address(), to.address()];
+        for _ in 0..2 {
+            let output = klog(&to, &mirror, b"");
+            assert!(String::from_utf8_lossy(&output.stderr).contains("offset 300 was not stored"), "{output:?}");
+            check(&to, &["consume", "t", "-e", "-f", "%k\\n"], &lines(1..=300));
+        }
+        ok(&to, &["topic", "config", "set", "t", "max.message.bytes=9000", "cleanup.policy=delete"], b"");
+        ok(&to, &mirror, b"");
+        assert_eq!(ok(&to, &["consume", "t", "-e"], b""), ok(&from, &["consume", "t", "-e"], b""));
+    }
+}
+
+/// Its members would begin anywhere in the target.
+#[test]
+fn a_group_that_cannot_be_moved_is_a_failure() {
+    let (from, to) = (Node::start(), Node::start());
+    // With each marker the offsets of both sides drift apart, more often than a mirror can note.
+    ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
+    check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
+    ok(&to, &["mirror", from.address(), to.address()], b"");
+    let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "g"], b"");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("g is not moved in t-0"), "{output:?}");
 }

@@ -262,3 +262,15 @@ fn a_copy_in_transactions_goes_on_where_it_was() {
     ok(&node, &["topic", "delete", "target", "-y"], b"");
     assert_eq!(copy(&["--txn", "copier"])["records"], 15);
 }
+
+#[test]
+fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
+    let node = Node::start();
+    ok(&node, &["produce", "a"], lines(1..=3).as_bytes());
+    ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
+    ok(&node, &["topic", "delete", "b", "-y"], b"");
+    ok(&node, &["topic", "create", "b"], b"");
+    fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b""), 1, &["exists already", "--append"]);
+    ok(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b"");
+    until_committed(&node, "b", &lines(1..=3));
+}

@@ -117,6 +117,11 @@ fn deleted(topic: &TopicName) -> Failure {
     Failure::failed("unknown_topic", format!("topic '{topic}' was deleted in the source meanwhile"))
 }
 
+fn too_old(group: &str, tp: &TopicPartition, at: Offset) -> Failure {
+    let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
+    Failure::failed("position_unknown", message).hint(format!("let it catch up in the source, or klog group reset {group} in the target"))
+}
+
 struct Mirror {
     from: Session,
     to: Session,
@@ -129,11 +134,19 @@ struct Mirror {
     follows: bool,
     /// What the source had set for each topic when it was last looked at; the one whose turn it is comes first.
     settings: RefCell<VecDeque<(TopicName, Settings)>>,
-    /// Topics that the target does not take, and why.
-    refused: RefCell<BTreeMap<TopicName, Failure>>,
+    /// What the target does not get, and why.
+    refused: RefCell<BTreeMap<Missing, Failure>>,
     /// Groups that have members in the target, each told once.
     active: RefCell<BTreeSet<String>>,
     talk: Talk,
+}
+
+/// Something of the source that the target does not get.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Missing {
+    Topic(TopicName),
+    /// A position of this group.
+    Group(String),
 }
 
 /// Where partitions are to be read from.
@@ -194,14 +207,18 @@ impl Mirror {
         if error.downcast_ref().is_some_and(ClientError::is_retriable) {
             return Err(error);
         }
-        // Who follows tries again and again, and tells it once.
-        if let Entry::Vacant(place) = self.refused.borrow_mut().entry(topic.clone()) {
-            let failure = place.insert(exit::explain(&error));
+        self.miss(Missing::Topic(topic.clone()), exit::explain(&error));
+        Ok(())
+    }
+
+    /// Who follows tries again and again, and tells it once.
+    fn miss(&self, what: Missing, why: Failure) {
+        if let Entry::Vacant(place) = self.refused.borrow_mut().entry(what) {
+            let failure = place.insert(why);
             if !self.talk.json {
                 output::failure(failure);
             }
         }
-        Ok(())
     }
 
     /// A topic was deleted in the source between two questions about it. Who follows outlives that; otherwise it is missing in the target.
@@ -366,8 +383,10 @@ impl Mirror {
         let mut settled = noted;
         let mut moved = BTreeSet::new();
         let pumped = loop {
-            let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored))?;
-            settled.extend(relay.settle()?);
+            let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
+            let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
+            // Or each try to get past the failure would store again what came since the last commit.
+            let pumped = pumped.inspect_err(|_| drop(self.commit(&relay.salvage())))?;
             let mut gone = relay.take_gone();
             settled.retain(|tp, _| !gone.contains(&tp.topic));
             gone.extend(self.commit(&settled)?);
@@ -475,7 +494,8 @@ impl Mirror {
                     Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
                     Some(offset) if is_there(offset) => {}
                     Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
-                    None => self.talk.explain(format!("group {group}: {tp}-{} was mirrored too long ago to be found", committed.offset)),
+                    None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
+                    None => self.miss(Missing::Group(group.clone()), too_old(group, &tp, committed.offset)),
                 }
             }
             if offsets.is_empty() {

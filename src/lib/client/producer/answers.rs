@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Stored;
 use super::batch::Batch;
 use super::lane::Lane;
-use super::sender::{IdentityState, Sender};
+use super::sender::{AfterFailure, IdentityState, Sender};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{ClientError, lock};
@@ -81,7 +81,11 @@ impl Sender {
             ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if 1 < batch.records_count => self.halve(tp, batch),
             // One that may be stored already must not go again in another shape.
             ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp if !was_unsure && can_drop(&batch, &answer) => {
-                self.drop_refused(tp, batch, &answer)
+                match self.after_failure {
+                    AfterFailure::GoOn => self.drop_refused(tp, batch, &answer),
+                    // Until the first refused record travels alone, and all before it are stored.
+                    AfterFailure::Stop => self.halve(tp, batch),
+                }
             }
             ErrorCode::OutOfOrderSequenceNumber if self.lanes.get(tp).is_some_and(|lane| lane.is_behind_a_failure(batch.sequence)) => {
                 // The price of a failure before it, not one of its own. That one's answer may come later, also from another leader.
@@ -137,7 +141,7 @@ impl Sender {
 
     /// It is given up.
     fn failed(&mut self, tp: &TopicPartition, batch: Batch, failure: ClientError) {
-        self.doom(&failure);
+        self.doom(tp, &failure);
         if batch.unsure {
             self.renew();
         } else if let Some(lane) = self.lanes.get_mut(tp) {
@@ -146,7 +150,7 @@ impl Sender {
         batch.finish(tp, Err(failure), &self.accumulator, &mut *self.tell);
     }
 
-    /// Too large for the topic: its halves may not be.
+    /// It is refused as a whole: its halves may not be.
     fn halve(&mut self, tp: &TopicPartition, batch: Batch) {
         let half = batch.records_count / 2;
         let parts = batch.split(&self.accumulator, self.stamp(), 2, |nth| usize::from(half <= nth));
@@ -172,7 +176,7 @@ impl Sender {
             lane.give_back(kept);
         }
         let failure = ClientError::broker(tp.to_string(), ErrorCode::from(answer.error_code), words);
-        self.doom(&failure);
+        self.doom(tp, &failure);
         bad.finish(tp, Err(failure), &self.accumulator, &mut *self.tell);
     }
 

@@ -13,6 +13,7 @@ use std::time::Instant;
 
 use super::accumulator::PartitionQueue;
 use super::batch::{Batch, Identity};
+use crate::client::ClientError;
 use crate::types::{BrokerId, Sequence};
 
 /// See the file's head.
@@ -40,6 +41,8 @@ pub(super) struct Lane {
     pub(super) not_before: Option<Instant>,
     /// Since when the topic or partition is not in the metadata.
     pub(super) missing_since: Option<Instant>,
+    /// Why nothing leaves any more, for a producer that leaves no gaps.
+    pub(super) stopped_by: Option<ClientError>,
 }
 
 impl Lane {
@@ -59,6 +62,7 @@ impl Lane {
             failing_since: None,
             not_before: None,
             missing_since: None,
+            stopped_by: None,
         }
     }
 

@@ -27,7 +27,7 @@ use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartitio
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
 use partitioner::Chooser;
-use sender::Sender;
+use sender::{AfterFailure, Sender};
 use transaction::Transactions;
 
 /// A record to store. Everything is borrowed: the bytes are copied once, into the batch that will travel.
@@ -141,7 +141,13 @@ impl Producer {
     /// A producer with the settings of the client's [`ProducerConfig`](super::ProducerConfig). Every record's outcome goes to
     /// `on_delivery`, in order within a partition; it is called in the background and must be quick.
     pub fn new(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
-        Producer::start(client, Box::new(on_delivery), None)
+        Producer::start(client, Box::new(on_delivery), None, AfterFailure::GoOn)
+    }
+
+    /// The same, but once a record of a partition is not stored, none behind it is (as librdkafka's `enable.gapless.guarantee`, by partition).
+    /// Without `enable.idempotence` those that are under way by then may be.
+    pub fn gapless(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
+        Producer::start(client, Box::new(on_delivery), None, AfterFailure::Stop)
     }
 
     /// A producer whose records are part of transactions: what is pushed between [`Producer::begin`] and [`Producer::commit`] is seen whole,
@@ -159,12 +165,13 @@ impl Producer {
             return Err(ClientError::Usage("transactions need acks=all and enable.idempotence=true"));
         }
         let transactions = Transactions::open(client, transactional_id).await?;
-        Ok(Producer::start(client, Box::new(on_delivery), Some(Arc::new(transactions))))
+        Ok(Producer::start(client, Box::new(on_delivery), Some(Arc::new(transactions)), AfterFailure::GoOn))
     }
 
-    fn start(client: &Client, tell: sender::Tell, transactions: Option<Arc<Transactions>>) -> Producer {
+    fn start(client: &Client, tell: sender::Tell, transactions: Option<Arc<Transactions>>, after_failure: AfterFailure) -> Producer {
         let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
-        let sender = Sender::new(client.clone(), Arc::clone(&accumulator), tell, transactions.clone());
+        let mut sender = Sender::new(client.clone(), Arc::clone(&accumulator), tell, transactions.clone());
+        sender.after_failure = after_failure;
         tokio::spawn(sender.run());
         Producer { client: client.clone(), accumulator, transactions }
     }

@@ -59,6 +59,16 @@ pub(super) struct Sender {
     nudged: Option<Instant>,
     /// For a producer with a transactional id, whose identity comes from there.
     pub(super) transactions: Option<Arc<Transactions>>,
+    pub(super) after_failure: AfterFailure,
+}
+
+/// What becomes of a partition's records behind one that was not stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AfterFailure {
+    /// Each has its own fate.
+    GoOn,
+    /// They fail, too.
+    Stop,
 }
 
 /// Who we are.
@@ -143,6 +153,7 @@ impl Sender {
             requests_in_flight: 0,
             nudged: None,
             transactions,
+            after_failure: AfterFailure::GoOn,
         }
     }
 
@@ -274,14 +285,16 @@ impl Sender {
         wake_at
     }
 
-    /// Whether a partition's batches may leave, as far as a transaction is concerned. One that the coordinator has to be told of first goes
-    /// into `joining`.
+    /// Whether a partition's batches may leave, as far as a transaction or an earlier failure is concerned. One that the coordinator has to be
+    /// told of first goes into `joining`.
     fn admit(&mut self, tp: &TopicPartition, joining: &mut BTreeSet<TopicPartition>) -> bool {
-        let (Some(transactions), Some(lane)) = (&self.transactions, self.lanes.get(tp)) else { return true };
-        if !lane.has_batches() {
-            return true;
-        }
-        match transactions.admit(tp) {
+        let Some(lane) = self.lanes.get(tp).filter(|lane| lane.has_batches()) else { return true };
+        let admission = match (&lane.stopped_by, &self.transactions) {
+            (Some(error), _) => Admission::Refused(error.again()),
+            (None, Some(transactions)) => transactions.admit(tp),
+            (None, None) => Admission::Given,
+        };
+        match admission {
             Admission::Given => return true,
             Admission::Later => (),
             Admission::Wanted => drop(joining.insert(tp.clone())),
@@ -536,7 +549,7 @@ impl Sender {
         for mut batch in given_up {
             // The last failure says more than that time is over.
             let own = batch.failure.take().unwrap_or_else(|| error.again());
-            self.doom(&own);
+            self.doom(tp, &own);
             batch.finish(tp, Err(own), &self.accumulator, &mut *self.tell);
         }
         if must_renew {
@@ -551,8 +564,11 @@ impl Sender {
         }
     }
 
-    /// A record was not stored: the transaction that it is part of can no longer be committed.
-    pub(super) fn doom(&self, error: &ClientError) {
+    /// A record was not stored: the transaction that it is part of can no longer be committed, and its partition may be to take no more.
+    pub(super) fn doom(&mut self, tp: &TopicPartition, error: &ClientError) {
+        if let (AfterFailure::Stop, Some(lane)) = (self.after_failure, self.lanes.get_mut(tp)) {
+            lane.stopped_by.get_or_insert_with(|| error.again());
+        }
         if let Some(transactions) = &self.transactions {
             transactions.fail(error);
         }

@@ -62,6 +62,8 @@ pub struct Relay<'a> {
     consumer: Consumer,
     producer: Producer,
     writers: BTreeMap<TopicName, (TopicWriter, Route)>,
+    /// The [`target_note`] of each source topic, as it was when that was taken in.
+    notes: BTreeMap<TopicName, String>,
     ledger: Arc<Mutex<Ledger>>,
     /// What is read, and where that ends, where it does.
     ends: BTreeMap<TopicPartition, Option<Offset>>,
@@ -94,7 +96,7 @@ impl<'a> Relay<'a> {
         let take = move |deliveries: &Deliveries| lock(&shared).take(deliveries);
         let producer = match txn {
             Some(id) => to.wait(Producer::transactional(&to.client, id, take))?,
-            None => to.enter(|| Producer::new(&to.client, take)),
+            None => to.enter(|| Producer::gapless(&to.client, take)),
         };
         let mut consumer = from.enter(|| Consumer::new(&from.client));
         consumer.give_up_after(Some(LEADERLESS_MAX));
@@ -107,6 +109,7 @@ impl<'a> Relay<'a> {
             consumer,
             producer,
             writers: BTreeMap::new(),
+            notes: BTreeMap::new(),
             ledger,
             ends: BTreeMap::new(),
             open: BTreeSet::new(),
@@ -124,6 +127,7 @@ impl<'a> Relay<'a> {
     pub fn lead(&mut self, routes: &BTreeMap<TopicName, Route>) -> anyhow::Result<()> {
         for (topic, route) in routes {
             self.writers.insert(topic.clone(), (self.to.wait(self.producer.topic(&route.to))?, route.clone()));
+            self.notes.insert(topic.clone(), target_note(self.to, &route.to));
         }
         Ok(())
     }
@@ -199,7 +203,8 @@ impl<'a> Relay<'a> {
                     if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
                         return Err(ClientError::Remade { tp: tp.clone() }.into());
                     }
-                    // Where its earlier records went says nothing of these.
+                    // Where its earlier records went, the last of which may be under way, says nothing of these.
+                    self.to.wait(self.producer.flush())?;
                     lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
                 }
                 // Only groups have them.
@@ -284,7 +289,7 @@ impl<'a> Relay<'a> {
         drop(ledger);
         if let Some(group) = &self.positions {
             // Each position says for which target it holds.
-            let target = |tp: &TopicPartition| self.writers.get(&tp.topic).map(|(_, route)| route.to.to_string()).unwrap_or_default();
+            let target = |tp: &TopicPartition| self.notes.get(&tp.topic).cloned().unwrap_or_default();
             let committed = |tp, at| CommittedOffset { metadata: target(tp), ..CommittedOffset::at(at) };
             let offsets: Vec<_> = settled.iter().map(|(tp, (at, _))| (tp.clone(), committed(tp, *at))).collect();
             self.to.wait(async {
@@ -298,6 +303,17 @@ impl<'a> Relay<'a> {
         Ok(settled)
     }
 
+    /// After a failure: waits for what is under way, and gives how far partitions are stored, as [`Relay::settle`] does. Nothing without
+    /// idempotence, for then records behind a refused one may be stored.
+    pub fn salvage(&mut self) -> BTreeMap<TopicPartition, (Offset, Trail)> {
+        if !self.to.client.config().producer.idempotence || self.to.wait(self.producer.flush()).is_err() {
+            return BTreeMap::new();
+        }
+        let ledger = lock(&self.ledger);
+        let read = ledger.trails.iter().filter(|(tp, _)| self.ends.contains_key(tp));
+        read.filter_map(|(tp, trail)| Some((tp.clone(), (trail.source_end()?, trail.clone())))).collect()
+    }
+
     /// Settles, and begins the next transaction.
     pub fn turn(&mut self) -> anyhow::Result<()> {
         self.settle()?;
@@ -308,6 +324,12 @@ impl<'a> Relay<'a> {
     pub fn abandon(self) {
         let _ = self.to.wait(self.producer.close());
     }
+}
+
+/// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.
+pub fn target_note(to: &Session, topic: &TopicName) -> String {
+    let id = to.client.cluster().topics.get(topic).and_then(|known| known.id);
+    id.map_or_else(|| topic.to_string(), |id| format!("{topic} {id}"))
 }
 
 fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), Failure> {

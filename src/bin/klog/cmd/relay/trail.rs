@@ -55,6 +55,11 @@ impl Trail {
         self.last.map_or(Offset::ZERO, |(_, target)| target.next())
     }
 
+    /// The offset in the source behind the newest record.
+    pub fn source_end(&self) -> Option<Offset> {
+        self.last.map(|(source, _)| source.next())
+    }
+
     /// As text of at most `bytes_max`: the newest points, and the newest record as one more.
     pub fn encode(&self, bytes_max: usize) -> String {
         let mut kept: VecDeque<String> = VecDeque::new();

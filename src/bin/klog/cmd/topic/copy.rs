@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route};
+use crate::cmd::relay::{Pumped, Relay, Route, target_note};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -18,7 +18,7 @@ use crate::session::{self, Session};
 use crate::signals::Stop;
 
 /// What to do where a topic is there and no run that filled it is known.
-const FORGOTTEN: &str = "brokers know of no earlier run with this id, or forgot it (offsets.retention.minutes): --append adds all \
+const FORGOTTEN: &str = "brokers know of no earlier run with this id into it, or forgot it (offsets.retention.minutes): --append adds all \
                          records to those that it has";
 
 /// Makes a topic like another one, with the records that are there now.
@@ -122,7 +122,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
     let Some(id) = id else { return Ok(BTreeMap::new()) };
     let mut positions = session.wait(session.client.admin().group_offsets(id, None))?;
-    positions.retain(|_, committed| committed.metadata == to.as_str());
+    let note = target_note(session, to);
+    // Earlier versions noted the name alone.
+    positions.retain(|_, committed| [note.as_str(), to.as_str()].contains(&committed.metadata.as_str()));
     Ok(positions)
 }
 
