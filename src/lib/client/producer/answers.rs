@@ -108,10 +108,16 @@ impl Sender {
                 // That this try came to nothing says nothing of an earlier one whose answer got lost.
                 self.again(tp, batch, failure(), was_unsure || !comes_before_append(code));
             }
-            _ => {
-                batch.unsure = was_unsure;
-                self.failed(tp, batch, failure());
-            }
+            _ => match self.lanes.get_mut(tp) {
+                // Its failure would take along those before it. It is refused again when they are through.
+                Some(lane) if self.after_failure == AfterFailure::Stop && !was_unsure && lane.has_before(batch.sequence) => {
+                    lane.give_back(batch)
+                }
+                Some(_) | None => {
+                    batch.unsure = was_unsure;
+                    self.failed(tp, batch, failure());
+                }
+            },
         }
     }
 

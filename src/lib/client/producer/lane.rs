@@ -119,6 +119,11 @@ impl Lane {
         self.held || self.in_flight.iter().any(|other| is_before(*other, sequence))
     }
 
+    /// Whether a batch before this sequence has no outcome yet.
+    pub(super) fn has_before(&self, sequence: Sequence) -> bool {
+        self.again().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| is_before(other, sequence))
+    }
+
     /// Whether batches of earlier must leave before new ones, or come back first.
     pub(super) fn has_business(&self) -> bool {
         self.held || !self.again.is_empty()

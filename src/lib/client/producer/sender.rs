@@ -241,7 +241,10 @@ impl Sender {
         active.sort_by_cached_key(|tp| self.lanes.get(tp).and_then(|lane| lane.last_sent));
         for tp in active {
             self.expire(&tp, now);
-            if !self.admit(&tp, &mut joining) {
+            // Race: the partition is empty at this look, the caller ends its transaction, begins the next and pushes, and the batch is there
+            // below. It was not admitted, and would leave under the epoch that has ended: it is for the next round.
+            let has_batches = self.lanes.get(&tp).is_some_and(Lane::has_batches);
+            if has_batches && !self.admit(&tp, &mut joining) {
                 continue;
             }
             let Some(leader) = self.leader_of(&tp, now) else {
@@ -262,7 +265,12 @@ impl Sender {
             if in_flight_max <= in_flight + requests_begun {
                 continue;
             }
-            match self.next_batch(&tp, leader, now, forced) {
+            let next = match has_batches {
+                true => self.next_batch(&tp, leader, now, forced),
+                false if self.lanes.get(&tp).is_none_or(Lane::is_done) => Next::Nothing,
+                false => Next::Later,
+            };
+            match next {
                 Next::Send(batch) => {
                     let (bytes_len, batches) = ready.entry(leader).or_default();
                     *bytes_len += batch.bytes.len();
@@ -288,7 +296,7 @@ impl Sender {
     /// Whether a partition's batches may leave, as far as a transaction or an earlier failure is concerned. One that the coordinator has to be
     /// told of first goes into `joining`.
     fn admit(&mut self, tp: &TopicPartition, joining: &mut BTreeSet<TopicPartition>) -> bool {
-        let Some(lane) = self.lanes.get(tp).filter(|lane| lane.has_batches()) else { return true };
+        let Some(lane) = self.lanes.get(tp) else { return true };
         let admission = match (&lane.stopped_by, &self.transactions) {
             (Some(error), _) => Admission::Refused(error.again()),
             (None, Some(transactions)) => transactions.admit(tp),

@@ -91,6 +91,30 @@ fn batches_wait_longer_for_company_the_more_partitions_are_written() {
 }
 
 #[test]
+fn a_producer_without_gaps_stops_behind_what_came_before_the_refused_record() {
+    let (mut sender, tp) = sender();
+    sender.after_failure = AfterFailure::Stop;
+    sender.lanes.get_mut(&tp).expect("is there").stored(Some(ME), Sequence::ZERO);
+    let leave = |sender: &mut Sender| {
+        assert!(sender.admit(&tp, &mut BTreeSet::new()));
+        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("it leaves") };
+        vec![(tp.clone(), batch)]
+    };
+    let first = leave(&mut sender);
+    push(&sender, &tp, 1, b"large");
+    let mut both = [first, leave(&mut sender)];
+    push(&sender, &tp, 2, b"v");
+    for (batches, code) in both.into_iter().zip([ErrorCode::NotEnoughReplicas, ErrorCode::MessageTooLarge]) {
+        sender.on_answer(answer(code), batches);
+    }
+    both = [leave(&mut sender), leave(&mut sender)];
+    for (batches, code) in both.into_iter().zip([ErrorCode::None, ErrorCode::MessageTooLarge]) {
+        sender.on_answer(answer(code), batches);
+    }
+    assert!(!sender.admit(&tp, &mut BTreeSet::new()) && sender.lanes[&tp].is_done());
+}
+
+#[test]
 fn records_that_the_broker_names_fail_alone() {
     for code in [ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp] {
         // Some name a record that the batch does not have: then all of it is refused.
