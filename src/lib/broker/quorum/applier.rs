@@ -165,7 +165,8 @@ impl Applier {
         }
         let changed = 0 < self.records_count;
         if changed && self.opened {
-            applied::note(self.node.folder.path(), self.index);
+            let votes_alone = self.node.quorum.roles.members().voters.iter().eq([&self.node.id()]);
+            applied::note(self.node.folder.path(), if votes_alone { self.index } else { 0 });
             self.follow();
         }
         self.node.metadata.show(changed.then_some(&self.image), self.index);

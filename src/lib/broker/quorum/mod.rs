@@ -99,7 +99,7 @@ impl QuorumHandle {
             seed: u64::from_le_bytes(seed),
         };
         let quorum = Quorum::open(disk, quorum)?;
-        applied::check(data, &quorum.status())?;
+        applied::check(data, quorum.status().last_index)?;
         let (driver, driver_queue) = DriverInbox::new();
         let (applier, applier_queue) = channel();
         let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_ASKS_MAX);
