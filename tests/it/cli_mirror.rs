@@ -120,3 +120,24 @@ fn a_group_that_cannot_be_moved_is_a_failure() {
     let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "g"], b"");
     assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("g is not moved in t-0"), "{output:?}");
 }
+
+#[test]
+fn what_a_run_notes_of_a_topic_says_nothing_of_the_next_of_its_name() {
+    // The run fails in the first case, and has read all of the old one in the second.
+    for api in [ApiKey::Fetch, ApiKey::OffsetCommit] {
+        let (from, to) = (Watched::start(), Node::start());
+        let mirror = ["mirror", &from.address, to.address()];
+        ok(&from.node, &["produce", "t"], b"1\n2\n");
+        ok(&to, &mirror, b"");
+        ok(&from.node, &["produce", "t"], b"3\n");
+        from.before(api, |_, node| {
+            node(&["topic", "delete", "t", "-y"]);
+            node(&["topic", "create", "t"]);
+        });
+        klog(&to, &mirror, b"");
+        ok(&from.node, &["produce", "t"], lines(11..=15).as_bytes());
+        ok(&to, &mirror, b"");
+        let mirrored = String::from_utf8(ok(&to, &["consume", "t", "-e"], b"")).unwrap();
+        assert!(from.is_over() && mirrored.ends_with(&lines(11..=15)), "{api:?}: {mirrored}");
+    }
+}

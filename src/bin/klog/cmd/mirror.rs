@@ -311,6 +311,10 @@ impl Mirror {
         // A target that ends before what earlier runs brought there is another topic of that name by now.
         let target = Ends::read(&self.to, &tps)?;
         done.retain(|tp, committed| target.of(tp).is_none_or(|(_, end)| Trail::decode(&committed.metadata).end_min() <= end));
+        // So may the source be, and have been given what a run noted too late.
+        let source = self.from.client.cluster();
+        let id_of = |tp: &TopicPartition| source.topics.get(&tp.topic).and_then(|topic| topic.id);
+        done.retain(|tp, committed| Trail::decode(&committed.metadata).topic.zip(id_of(tp)).is_none_or(|(noted, now)| noted == now));
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
         for (tp, error) in std::mem::take(&mut ends.failed) {

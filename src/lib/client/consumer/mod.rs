@@ -22,7 +22,7 @@ pub(crate) use crate::wire::consumer_protocol as protocol;
 
 use super::admin::Membership;
 use super::{Client, ClientError, CommittedOffset, ErrorCode, GroupMetadata, GroupProtocol, OffsetSpec};
-use crate::types::{Offset, TopicName, TopicPartition, WallMs};
+use crate::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 use group::{Group, Wanted};
 use member::Member;
 use reader::Reader;
@@ -243,6 +243,12 @@ impl Consumer {
         self.board.state().partitions.get(tp).and_then(|reading| reading.position)
     }
 
+    /// Of which topic, of all that had the name, the caller's position in a partition is; `None` where brokers have no ids.
+    pub fn topic_id(&self, tp: &TopicPartition) -> Option<TopicId> {
+        let cluster = self.client.cluster();
+        self.board.state().topic_ids([tp].into_iter(), &cluster).into_values().next()
+    }
+
     /// What the group has committed. Waits for transactions that are about to move it.
     pub async fn committed(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         self.client.stable_offsets(self.group_id()?, partitions).await
@@ -262,7 +268,8 @@ impl Consumer {
     ) -> impl Future<Output = Result<CommittedEach, ClientError>> + Send + use<> {
         let (client, board, offsets) = (self.client.clone(), Arc::clone(&self.board), offsets.to_vec());
         let joined = self.group.is_some();
-        let ids = self.board.state().topic_ids(offsets.iter().map(|(tp, _)| tp), &client.cluster());
+        let cluster = client.cluster();
+        let ids = self.board.state().topic_ids(offsets.iter().map(|(tp, _)| tp), &cluster);
         async move {
             if offsets.is_empty() {
                 return Ok(CommittedEach::new());

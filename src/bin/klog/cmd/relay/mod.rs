@@ -200,12 +200,12 @@ impl<'a> Relay<'a> {
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
                 Some(Event::Remade(tps)) => {
-                    if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
-                        return Err(ClientError::Remade { tp: tp.clone() }.into());
-                    }
                     // Where its earlier records went, the last of which may be under way, says nothing of these.
                     self.to.wait(self.producer.flush())?;
                     lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
+                    if let Some(tp) = tps.into_iter().find(|tp| self.end(tp).is_some()) {
+                        return Err(ClientError::Remade { tp }.into());
+                    }
                 }
                 // Only groups have them.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
@@ -282,8 +282,7 @@ impl<'a> Relay<'a> {
             let position = self.consumer.position(tp)?;
             // A fetch may reach beyond the end.
             let at = end.map_or(position, |end| position.min(end));
-            let trail = ledger.trails.get(tp).cloned().unwrap_or_default();
-            Some((tp.clone(), (at, trail)))
+            Some((tp.clone(), (at, self.trail(&ledger, tp))))
         });
         let settled: BTreeMap<TopicPartition, (Offset, Trail)> = settled.collect();
         drop(ledger);
@@ -310,8 +309,15 @@ impl<'a> Relay<'a> {
             return BTreeMap::new();
         }
         let ledger = lock(&self.ledger);
-        let read = ledger.trails.iter().filter(|(tp, _)| self.ends.contains_key(tp));
-        read.filter_map(|(tp, trail)| Some((tp.clone(), (trail.source_end()?, trail.clone())))).collect()
+        let trails = self.ends.keys().map(|tp| (tp.clone(), self.trail(&ledger, tp)));
+        trails.filter_map(|(tp, trail)| Some((tp, (trail.source_end()?, trail)))).collect()
+    }
+
+    /// It names its source: what is committed goes by name, and that may be another topic's by then.
+    fn trail(&self, ledger: &Ledger, tp: &TopicPartition) -> Trail {
+        let mut trail = ledger.trails.get(tp).cloned().unwrap_or_default();
+        trail.topic = self.consumer.topic_id(tp);
+        trail
     }
 
     /// Settles, and begins the next transaction.

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use klog::types::{Offset, RecordCount};
+use klog::types::{Offset, RecordCount, TopicId};
 
 /// The most points that are remembered; older ones are forgotten, and positions before them cannot be translated any more.
 const POINTS_MAX: usize = 10_000;
@@ -17,6 +17,8 @@ pub struct Trail {
     last: Option<(Offset, Offset)>,
     /// Points were forgotten, or the way did not begin where the source did.
     cut: bool,
+    /// The source, of all topics that had its name, where that is known.
+    pub topic: Option<TopicId>,
 }
 
 impl Trail {
@@ -60,10 +62,11 @@ impl Trail {
         self.last.map(|(source, _)| source.next())
     }
 
-    /// As text of at most `bytes_max`: the newest points, and the newest record as one more.
+    /// As text of at most `bytes_max`: the source and a space, the newest points, and the newest record as one more.
     pub fn encode(&self, bytes_max: usize) -> String {
         let mut kept: VecDeque<String> = VecDeque::new();
-        let mut len = 1;
+        let topic = self.topic.map(|id| format!("{id} ")).unwrap_or_default();
+        let mut len = topic.len() + 1;
         let last = self.last.as_ref().filter(|last| self.points.back() != Some(*last));
         for (source, target) in last.into_iter().chain(self.points.iter().rev()) {
             let point = format!("{source}:{target}");
@@ -75,11 +78,12 @@ impl Trail {
         }
         // A way from the very beginning says so.
         let whole = !self.cut && kept.len() == self.points.len() + usize::from(last.is_some());
-        format!("{}{}", if whole { "^" } else { "" }, kept.into_iter().collect::<Vec<_>>().join(","))
+        format!("{topic}{}{}", if whole { "^" } else { "" }, kept.into_iter().collect::<Vec<_>>().join(","))
     }
 
     /// Reads what [`Trail::encode`] wrote; anything else is a way that is not known.
     pub fn decode(text: &str) -> Trail {
+        let (topic, text) = text.split_once(' ').map_or((None, text), |(id, text)| (TopicId::parse(id), text));
         let (cut, list) = match text.strip_prefix('^') {
             Some(list) => (false, list),
             None => (true, text),
@@ -88,7 +92,7 @@ impl Trail {
         let point = |text: &str| text.split_once(':').and_then(|(source, target)| Some((offset(source)?, offset(target)?)));
         let points: Option<Vec<(Offset, Offset)>> = list.split(',').filter(|text| !text.is_empty()).map(point).collect();
         let Some(points) = points else { return Trail::cut() };
-        let mut trail = Trail { cut, ..Trail::default() };
+        let mut trail = Trail { cut, topic, ..Trail::default() };
         // The last may be no change of the distance, and is no point then.
         points.into_iter().for_each(|(source, target)| trail.note(source, target));
         trail
