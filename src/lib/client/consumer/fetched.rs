@@ -122,10 +122,9 @@ impl Fetched {
         &self.marks
     }
 
-    /// Whether there was more to read at that moment than the fetch had room for.
-    pub fn is_behind(&self) -> bool {
-        let stable = self.marks.last_stable.filter(|_| self.isolation == Isolation::ReadCommitted);
-        stable.or(self.marks.high_watermark).is_some_and(|end| self.next < end)
+    /// How far there was something to read at that moment, for this consumer's isolation level, if the broker said it.
+    pub fn end(&self) -> Option<Offset> {
+        self.marks.last_stable.filter(|_| self.isolation == Isolation::ReadCommitted).or(self.marks.high_watermark)
     }
 
     /// Bytes as they travelled.

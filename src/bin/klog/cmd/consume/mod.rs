@@ -82,6 +82,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
+        first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
         later: None,
@@ -185,6 +186,8 @@ struct Reading<'a> {
     in_group: bool,
     /// What the group gave us. The consumer has what it takes away until the next poll, when others may have it.
     ours: BTreeSet<TopicPartition>,
+    /// Where each partition ended when its first records came.
+    first_ends: BTreeMap<TopicPartition, Offset>,
     /// The group, while somebody who gave a position has not heard whether it counts.
     unheeded: Option<String>,
     commits: Commits,
@@ -209,9 +212,8 @@ impl Reading<'_> {
         if !plan.has_end() || !output::is_out_of_sight() {
             progress.clear();
         }
-        // For how long records were waited for in vain. The time that a slow reader takes is no part of it.
-        let mut silent = Duration::ZERO;
-        let (mut outside_since, mut outside_told) = (Instant::now(), false);
+        let mut last_record = Instant::now();
+        let (mut outside_since, mut outside_told) = (last_record, false);
         let mut cut_off = false;
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
@@ -223,17 +225,16 @@ impl Reading<'_> {
                 event = self.consumer.poll(wait) => event?,
                 () = stop.wait() => break,
             };
-            let waited = asked_at.elapsed();
             if let Some(merge) = &mut self.merge {
-                merge.waits(waited);
+                merge.waits(asked_at.elapsed());
             }
-            // What a filter looks for may lie further on in what is there already.
-            let is_behind = matches!(&event, Some(Event::Records(fetched)) if fetched.is_behind());
-            silent = if is_behind { Duration::ZERO } else { silent + waited };
             let before = self.printer.printed;
             match event {
                 None => {
+                    let began = Instant::now();
                     full = self.idle(options.count, plan, idle)?;
+                    // The time that a slow reader takes is no silence of the brokers.
+                    last_record += began.elapsed();
                     let unreachable = self.consumer.unreachable();
                     if let Some(error) = unreachable.as_ref().filter(|_| !cut_off && !plan.has_end()) {
                         self.talk.warn(format!("{error}; records come when one is back"));
@@ -243,11 +244,15 @@ impl Reading<'_> {
                 }
                 Some(event) => {
                     idle = false;
+                    let is_backlog = matches!(&event, Event::Records(fetched) if self.is_backlog(fetched));
                     full = self.on_event(event, options.count, plan, &mut stop).await?;
+                    if is_backlog {
+                        last_record = Instant::now();
+                    }
                 }
             }
             if before < self.printer.printed {
-                silent = Duration::ZERO;
+                last_record = Instant::now();
                 progress.set(self.printer.printed);
             } else if self.out.reader_is_gone() {
                 // The next write would say so, and may never come.
@@ -257,7 +262,7 @@ impl Reading<'_> {
                 outside_since = Instant::now();
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
-                silent = Duration::ZERO;
+                last_record = Instant::now();
                 if !outside_told && TOLD_AFTER <= outside_since.elapsed() {
                     outside_told = true;
                     self.talk.note("the group has given us nothing yet: it may wait for a member that is gone (klog group describe)");
@@ -265,7 +270,7 @@ impl Reading<'_> {
             }
             // Who follows would take what is held for all that there is.
             let holds = || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::holds_records);
-            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= silent) && !holds() {
+            if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= last_record.elapsed()) && !holds() {
                 full = self.emit(options.count, plan, true)?;
                 return if full { Ok(self.outcome()) } else { self.timed_out(options, plan) };
             }
@@ -283,6 +288,11 @@ impl Reading<'_> {
             return Err(self.interrupted());
         }
         Ok(self.outcome())
+    }
+
+    /// Whether more follows of what a partition had when it was first heard of: what a filter looks for may lie there, however long that takes.
+    fn is_backlog(&mut self, fetched: &Fetched) -> bool {
+        fetched.end().is_some_and(|end| fetched.next_offset() < *self.first_ends.entry(fetched.tp().clone()).or_insert(end))
     }
 
     /// Whoever wanted all up to an end must not take what came for that.
@@ -507,6 +517,7 @@ impl Reading<'_> {
 
     /// Whatever is known of positions in a partition counts no more.
     fn forget(&mut self, tp: &TopicPartition) {
+        self.first_ends.remove(tp);
         self.out.forget(tp);
         self.commits.forget(tp);
         if let Some(merge) = &mut self.merge {
