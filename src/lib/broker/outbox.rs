@@ -6,7 +6,7 @@ use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
 
 use bytes::Bytes;
-use nix::sys::socket::{MsgFlags, send, sendmsg};
+use nix::sys::socket::{MsgFlags, send, sendmsg, setsockopt, sockopt};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -163,6 +163,18 @@ impl Outbox {
 
     /// Sends what can be sent without waiting.
     pub fn send_now(&mut self, stream: &TcpStream) -> io::Result<Sent> {
+        // `sendfile` cannot say that more follows, and something does in all flexible versions, if only three bytes: they would be a packet of
+        // their own, and wake the client once more.
+        let is_region_followed = self.answers.writer.gaps.get(self.gaps_sent).is_some_and(|gap| gap.at < self.answers.writer.bytes.len());
+        let is_corked = is_region_followed && setsockopt(stream, sockopt::TcpCork, &true).is_ok();
+        let sent = self.send_now_parts(stream);
+        if is_corked {
+            setsockopt(stream, sockopt::TcpCork, &false)?;
+        }
+        sent
+    }
+
+    fn send_now_parts(&mut self, stream: &TcpStream) -> io::Result<Sent> {
         loop {
             if let Some(on_disk) = self.look_ahead() {
                 return Ok(Sent::OnDisk(on_disk));
@@ -280,11 +292,12 @@ mod tests {
     use std::sync::Arc;
 
     use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+    use nix::sys::socket::getsockopt;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::os::LogFile;
+    use crate::os::{LogFile, packets_sent};
     use crate::wire::codec::Gap;
 
     #[test]
@@ -307,20 +320,20 @@ mod tests {
         assert!((0..3).any(is_loaded));
     }
 
-    #[tokio::test]
-    async fn regions_arrive_whole_wherever_they_begin_and_end() {
+    /// Sends these regions of a file, each as position and length, with bytes before each and `behind` the last; all of it has to arrive.
+    /// Returns how many packets that took.
+    async fn check(regions: &[(usize, usize)], behind: &[u8]) -> u32 {
         let folder = tempfile::tempdir().expect("a folder");
         let file = LogFile::open(&folder.path().join("a")).expect("opens");
-        let bytes: Vec<u8> = (0..u32::from(u16::MAX)).flat_map(u32::to_be_bytes).collect();
+        let bytes: Vec<u8> = (0..1u32 << 16).flat_map(u32::to_be_bytes).collect();
         file.write_at(0, &bytes).expect("writes");
         let file = Arc::new(file);
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
         let (ours, theirs) = tokio::join!(listener.accept(), TcpStream::connect(listener.local_addr().expect("an address")));
         let ((ours, _), mut theirs) = (ours.expect("accepts"), theirs.expect("connects"));
-        // In the middle of a page, to its end, over it, on its edge, and nearly all of the file.
-        let regions = [(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (1, bytes.len() - 1)];
+        ours.set_nodelay(true).expect("a socket");
         let (mut outbox, mut expected) = (Outbox::default(), Vec::<u8>::new());
-        for (slot, (position, bytes_len)) in (0..).zip(regions) {
+        for (slot, &(position, bytes_len)) in (0..).zip(regions) {
             outbox.answers.writer.put(b"before");
             let at = outbox.answers.writer.bytes.len();
             outbox.answers.writer.gaps.push(Gap { at, slot, bytes_len });
@@ -328,6 +341,8 @@ mod tests {
             expected.extend(b"before");
             expected.extend(&bytes[position..position + bytes_len]);
         }
+        outbox.answers.writer.put(behind);
+        expected.extend(behind);
         let reading = tokio::spawn(async move {
             let mut got = vec![0; expected.len()];
             theirs.read_exact(&mut got).await.expect("reads");
@@ -336,6 +351,22 @@ mod tests {
         while !matches!(outbox.send_now(&ours).expect("sends"), Sent::All) {
             ours.writable().await.expect("can be written to");
         }
+        let packets_count = packets_sent(&ours);
+        assert_eq!(getsockopt(&ours, sockopt::TcpCork), Ok(false), "nothing is held back");
         assert!(reading.await.expect("no panic"));
+        packets_count
+    }
+
+    #[tokio::test]
+    async fn regions_arrive_whole_wherever_they_begin_and_end() {
+        // In the middle of a page, to its end, over it, on its edge, and nearly all of the file.
+        check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (1, (1 << 18) - 1)], b"").await;
+    }
+
+    #[tokio::test]
+    async fn what_follows_a_region_travels_with_it() {
+        assert_eq!(check(&[(4000, 5000)], b"").await, 1);
+        assert_eq!(check(&[(4000, 5000)], b"end").await, 1);
+        assert_eq!(check(&[(4000, 500), (8192, 500), (0, 500)], b"").await, 1);
     }
 }

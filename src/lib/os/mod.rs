@@ -22,5 +22,7 @@ pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYT
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
 pub use memory::PrivateMemory;
+#[cfg(test)]
+pub use socket::packets_sent;
 pub use socket::unsent_bytes;
 pub use space::FullLen;

@@ -15,6 +15,20 @@ pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<u64> {
     if done == 0 { Ok(u64::try_from(held).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
 }
 
+/// How many packets with data a TCP socket has sent (`tcpi_data_segs_out`).
+#[cfg(test)]
+pub fn packets_sent(socket: &impl AsFd) -> u32 {
+    use nix::libc::{IPPROTO_TCP, TCP_INFO, getsockopt};
+    /// The number is the last of so many in `struct tcp_info`.
+    const WORDS: u32 = 40;
+    let (mut info, mut bytes_len) = ([0u32; WORDS as usize], 4 * WORDS);
+    // SAFETY: the call writes at most `bytes_len` bytes, which `info` has; the descriptor is borrowed, hence open.
+    #[allow(unsafe_code)]
+    let done = unsafe { getsockopt(socket.as_fd().as_raw_fd(), IPPROTO_TCP, TCP_INFO, info.as_mut_ptr().cast(), &raw mut bytes_len) };
+    assert_eq!(done, 0, "{}", io::Error::last_os_error());
+    info[WORDS as usize - 1]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
