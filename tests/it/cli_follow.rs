@@ -156,6 +156,32 @@ fn a_member_whose_reader_pauses_says_that_records_may_come_again() {
     hears(&mut member, "may come again");
 }
 
+#[test]
+fn a_member_that_was_put_out_before_its_last_commit_says_so() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n2\n3\n");
+    let mut member = Following::start(&node, &["t", "-g", "g", "-c", "3"]);
+    prints(&mut member, "1\n", || drop(ok(&node, &["group", "kick", "g", "--all", "-y"], b"")), "2\n3\n");
+    let (_, _, stderr) = member.ended();
+    assert!(stderr.contains("may come again"), "{stderr}");
+}
+
+/// The second one has waited in vain for its share, and has ended; the first one would end, too, with nothing left of its own.
+#[test]
+fn what_a_cooperative_member_gives_up_for_nobody_is_read_to_its_end() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    // Amid a batch it does not hear of the group.
+    for batch in [lines(1..=3), lines(4..=5)] {
+        ok(&node, &["produce", "t", "-p", "1"], batch.as_bytes());
+    }
+    let cooperative = ["-X", "partition.assignment.strategy=cooperative-sticky", "-X", "heartbeat.interval.ms=50"];
+    let arguments = [&["t", "-g", "g", "-e", "-X", "max.partition.fetch.bytes=1"][..], &cooperative].concat();
+    let mut first = Following::start(&node, &arguments);
+    prints(&mut first, "1\n", || check(&node, &[&["consume"][..], &arguments].concat(), ""), &lines(2..=5));
+    assert_eq!(first.ended().0, Some(0));
+}
+
 fn remake(node: &Node, topic: &str, records: &str) {
     ok(node, &["topic", "delete", topic, "-y"], b"");
     ok(node, &["produce", topic], records.as_bytes());

@@ -177,7 +177,8 @@ impl Group {
         self.deal().await;
         self.board.state().remove(&revoked);
         self.owned.retain(|tp| !revoked.contains(tp));
-        self.told &= !self.owned.is_empty();
+        // Whoever was to get them may be gone by the next generation, and they come back.
+        self.told = false;
     }
 
     /// Waits for the caller, but no longer than the group would wait for us, and shows the coordinator that we live.

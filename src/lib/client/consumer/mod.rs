@@ -57,7 +57,8 @@ pub enum Event {
     /// The group gave us these partitions. They are read from [`Position::Committed`] once [`Consumer::poll`] is called again, so
     /// [`Consumer::seek`] may still say otherwise.
     Assigned(BTreeSet<TopicPartition>),
-    /// The group takes these partitions away once [`Consumer::poll`] is called again: now is the time to commit.
+    /// The group takes these partitions away once [`Consumer::poll`] is called again: now is the time to commit. In a classic group an
+    /// [`Event::Assigned`] follows, if only an empty one: until then they may come back.
     Revoked(BTreeSet<TopicPartition>),
     /// The group took these partitions away already; what was read of them can no longer be committed.
     Lost(BTreeSet<TopicPartition>),

@@ -94,6 +94,11 @@ impl Commits {
         self.answered(news, answer)
     }
 
+    /// Whether one of these positions was to be committed, and is not.
+    pub fn lacks(&self, positions: &Positions) -> bool {
+        self.every.is_some() && positions.iter().any(|(tp, at)| self.known.get(tp) != Some(at))
+    }
+
     /// What of these positions the group does not have.
     fn news(&self, consumer: &Consumer, mut positions: Positions) -> Positions {
         if self.every.is_none() {

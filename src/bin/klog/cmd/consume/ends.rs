@@ -184,7 +184,7 @@ impl Plan {
         self.unplaced.remove(tp);
     }
 
-    /// All partitions were taken: the next assignment says what there is to do.
+    /// Partitions were taken: the next assignment says what there is to do.
     pub fn left(&mut self) {
         self.known = false;
     }

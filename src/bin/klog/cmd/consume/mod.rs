@@ -17,7 +17,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, Consumer, Event, Fetched, OffsetReset, Position, Topics};
+use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -258,7 +258,7 @@ impl Reading<'_> {
                 // The next write would say so, and may never come.
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
             }
-            if !self.in_group || plan.is_known() {
+            if !self.in_group || plan.is_known() || !self.ours.is_empty() {
                 outside_since = Instant::now();
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
@@ -332,7 +332,8 @@ impl Reading<'_> {
                     // The last commit says it all: until the next poll, which never comes, the partitions are ours.
                     () = stop.wait() => return Ok(false),
                 }
-                self.lose(&partitions, plan, partitions.len() == self.consumer.assignment().len());
+                let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
+                self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
             }
             Event::Lost(partitions) => {
                 let why = "the group has put us out, as it does where nothing is taken for max.poll.interval.ms";
@@ -504,8 +505,9 @@ impl Reading<'_> {
         Ok(())
     }
 
-    fn lose(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, all: bool) {
-        if all {
+    /// `awaits_assignment`: one will follow, and only that says whether something is left to read.
+    fn lose(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, awaits_assignment: bool) {
+        if awaits_assignment {
             plan.left();
         }
         for tp in partitions {
@@ -593,6 +595,9 @@ impl Reading<'_> {
                 return Err(Failure { code: "not_committed", ..failure }.into());
             }
             tokio::time::sleep(POLL).await;
+        }
+        if 0 < self.printer.printed && self.commits.lacks(&positions) {
+            self.talk.warn("the last commit was not taken, for we are out of the group or the topic is gone: records may come again");
         }
         Ok(())
     }
