@@ -314,11 +314,14 @@ impl Reading<'_> {
 
     async fn on_event(&mut self, event: Event, count: Option<u64>, plan: &mut Plan, stop: &mut Stop) -> anyhow::Result<bool> {
         if let Event::Records(fetched) = &event {
+            if self.ours.contains(fetched.tp()) {
+                self.out.began(fetched.tp(), fetched.from_offset());
+            }
             // What was read ahead still comes when a partition is done. It is not printed, so it must move no position.
             if plan.has_end() && !plan.open().contains(fetched.tp()) {
+                self.consumer.pause(fetched.tp());
                 return Ok(false);
             }
-            self.out.began(fetched.tp(), fetched.from_offset());
         }
         match event {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),
