@@ -166,7 +166,7 @@ impl Client {
         committed(group, response)
     }
 
-    /// Where `ids` has all partitions, brokers that can refuse an offset in a topic that has been made again since.
+    /// Where `ids` has all partitions, topics go by id to brokers with OffsetCommit 10, which then refuse an offset in one that was made again since.
     pub(crate) async fn commit_as(
         &self,
         group: &str,
@@ -272,7 +272,7 @@ impl Admin {
         Ok(each)
     }
 
-    async fn describe_group(&self, group: &str) -> Result<GroupInfo, ClientError> {
+    pub(crate) async fn describe_group(&self, group: &str) -> Result<GroupInfo, ClientError> {
         let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..DescribeGroupsRequest::default() };
         let code = |r: &crate::wire::api::k15_describe_groups::DescribeGroupsResponse| r.groups.first().map_or(0, |g| g.error_code);
         let response = self.client.at_coordinator(group, &request, code).await?;

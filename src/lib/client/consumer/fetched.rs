@@ -37,6 +37,13 @@ pub struct Marks {
     pub high_watermark: Option<Offset>,
 }
 
+impl Marks {
+    /// How far there is something to read at that isolation level, if the broker said it.
+    pub(super) fn end(&self, isolation: Isolation) -> Option<Offset> {
+        self.last_stable.filter(|_| isolation == Isolation::ReadCommitted).or(self.high_watermark)
+    }
+}
+
 /// An aborted transaction: all of the producer's transactional records from there to its next abort marker are void.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AbortedRange {
@@ -124,7 +131,7 @@ impl Fetched {
 
     /// How far there was something to read at that moment, for this consumer's isolation level, if the broker said it.
     pub fn end(&self) -> Option<Offset> {
-        self.marks.last_stable.filter(|_| self.isolation == Isolation::ReadCommitted).or(self.marks.high_watermark)
+        self.marks.end(self.isolation)
     }
 
     /// Bytes as they travelled.

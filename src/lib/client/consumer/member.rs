@@ -152,9 +152,8 @@ impl Member {
     /// Whether nobody has anything to give up for us. Others learn of that with their next heartbeat; one that died keeps it until its session
     /// is over. A coordinator that will never say is not waited for.
     async fn is_settled(&self) -> bool {
-        let described = self.client.admin().describe_groups(std::slice::from_ref(&self.group)).await;
-        match described.and_then(|each| each.into_iter().map(|(_, group)| group).next().transpose()) {
-            Ok(group) => group.is_none_or(|group| !matches!(group.state.as_str(), "Assigning" | "Reconciling")),
+        match self.client.admin().describe_group(&self.group).await {
+            Ok(group) => !matches!(group.state.as_str(), "Assigning" | "Reconciling"),
             Err(error) => !error.is_retriable(),
         }
     }

@@ -371,8 +371,7 @@ impl Reader {
         let is_there =
             |reading: &Reading| reading.token == asked.token && reading.sought.is_none() && reading.ahead == Some(asked.ask.offset);
         let Some(reading) = state.partitions.get_mut(&tp) else { return };
-        let last_stable = Offset::new(answer.last_stable_offset).filter(|_| self.board.config.isolation == Isolation::ReadCommitted);
-        reading.end = last_stable.or(Offset::new(answer.high_watermark)).or(reading.end);
+        reading.end = marks_of(&answer).end(self.board.config.isolation).or(reading.end);
         if !is_there(reading) {
             return;
         }
@@ -446,11 +445,7 @@ impl Reader {
             aborted,
             isolation: self.board.config.isolation,
             control_shown,
-            marks: Marks {
-                log_start: Offset::new(answer.log_start_offset),
-                last_stable: Offset::new(answer.last_stable_offset),
-                high_watermark: Offset::new(answer.high_watermark),
-            },
+            marks: marks_of(&answer),
         };
         state.queue(asked.token, fetched);
         drop(state);
@@ -494,6 +489,14 @@ impl Reader {
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(end.min(asked.ask.offset));
         reading.last_epoch = None;
+    }
+}
+
+fn marks_of(answer: &ResponsePartition) -> Marks {
+    Marks {
+        log_start: Offset::new(answer.log_start_offset),
+        last_stable: Offset::new(answer.last_stable_offset),
+        high_watermark: Offset::new(answer.high_watermark),
     }
 }
 
