@@ -36,7 +36,7 @@ fn config() -> Arc<LogConfig> {
 
 fn open_at(folder: PathBuf, config: &Arc<LogConfig>, shutdown: Shutdown) -> Log {
     let tp = TopicPartition { topic: TopicName::new("bench").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
-    let opened = OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO };
+    let opened = OpenAs::after(shutdown);
     Log::open(folder, tp, Uuid::from_random([1; 16]), Arc::clone(config), opened, NOW).expect("opens")
 }
 

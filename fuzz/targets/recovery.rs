@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klog::config::{Layers, Settings, TopicConfig};
 use klog::log::{Log, LogConfig, OpenAs, Shutdown, validate};
-use klog::types::{LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
+use klog::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
 use klog::wire::records::{BatchBuilder, BatchOptions};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
@@ -19,7 +19,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let layers = Layers { fixed: &none, node: &none, cluster: &none };
     let config = Arc::new(LogConfig { topic: TopicConfig::read(&layers, &none), producer_expiry_ms: 86_400_000 });
     let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
-    let opened = OpenAs { shutdown: Shutdown::PowerLost, recovery_point: Offset::ZERO, log_start: Offset::ZERO };
+    let opened = OpenAs::after(Shutdown::PowerLost);
     let now = WallMs(1_700_000_000_000);
     let Ok(mut log) = Log::open(place, tp, Uuid::from_random([7; 16]), Arc::clone(&config), opened, now) else { return };
     let mut builder = BatchBuilder::new(BatchOptions::default());

@@ -34,6 +34,7 @@ mod cluster_network;
 mod connections;
 mod consumer_groups;
 mod crash;
+mod damage;
 mod exactly_once;
 mod examples;
 mod full_disk;

@@ -462,7 +462,9 @@ impl Partitions {
             self.remove_later([Removal::of_partition(&folder)?]);
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
-        let opened = OpenAs { shutdown: noted.shutdown, recovery_point: at(&noted.recovery), log_start: at(&noted.starts) };
+        let irreplaceable_to = if assignment.replicas.len() == 1 { noted.whole_to(&tp) } else { Offset::ZERO };
+        let opened =
+            OpenAs { shutdown: noted.shutdown, recovery_point: at(&noted.recovery), log_start: at(&noted.starts), irreplaceable_to };
         let mut log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall())?;
         log.set_cleaned_to(at(&noted.cleaned));
         let lag_ms_max = seen.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);

@@ -57,7 +57,7 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
-        if entry.file_type()?.is_dir() {
+        if entry.path().is_dir() {
             found.extend(partition(&entry.path())?);
         }
     }
@@ -81,7 +81,8 @@ fn nameless(folder: &Path) -> Partition {
 
 /// A folder named `TOPIC-N`, or nothing.
 fn partition(folder: &Path) -> io::Result<Option<Partition>> {
-    let real = folder.canonicalize()?;
+    // A link has the partition's name, whatever it leads to; `.` has none of its own.
+    let real = if folder.is_symlink() { folder.to_owned() } else { folder.canonicalize()? };
     let Some(name) = real.file_name().and_then(|name| name.to_str()) else { return Ok(None) };
     let Some((topic, number)) = name.rsplit_once('-') else { return Ok(None) };
     let Some(number) = number.parse().ok().filter(|number| 0 <= *number) else { return Ok(None) };

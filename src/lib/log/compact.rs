@@ -26,7 +26,7 @@ use super::flush::sync_segment;
 use super::pieces::Pieces;
 use super::producers::Producer;
 use super::segment::{Kind, Segment};
-use super::{AbortedTxn, Log, LogError};
+use super::{AbortedTxn, Log, LogError, ReadError};
 use crate::os::{LogFile, remove_tree, sync_folder};
 use crate::types::{Offset, WallMs, limits};
 use crate::wire::records::{BatchView, split_batches};
@@ -102,7 +102,9 @@ impl CompactJob {
         let sources = std::mem::take(&mut self.sources).into_iter().take_while(|source| source.base < end);
         // Retention may have taken some by the time it is their turn.
         let mut sources = sources.filter(|source| Kind::Log.path(&self.folder, source.base).exists()).peekable();
-        while let Some(mut made) = self.run_next(&mut sources, &mut cleaner, work).map_err(io_at(work))? {
+        // What is damaged is the log, and not what is made of it.
+        let failed = |error: io::Error| io_at(if error.kind() == io::ErrorKind::InvalidData { &*self.folder } else { work })(error);
+        while let Some(mut made) = self.run_next(&mut sources, &mut cleaner, work).map_err(failed)? {
             if !exchange(&mut made)? {
                 break;
             }
@@ -237,12 +239,15 @@ impl Step {
     }
 }
 
-/// Calls `each` with the batches of a segment.
+/// Calls `each` with the batches of a segment. One that is damaged ends that: written anew it would get a checksum that fits, and its keys
+/// would take the place of sound ones.
 fn for_batches(source: &Source, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
     let mut pieces = Pieces::new(&source.file, source.bytes_len);
     let mut position = 0;
     while position < source.bytes_len {
-        let batch = pieces.batch_at(position)?.map_err(io::Error::other)?;
+        let batch = pieces.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
+        let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
+        let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
         each(&batch)?;
         position += batch.bytes().len() as u64;
     }

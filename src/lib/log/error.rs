@@ -21,6 +21,14 @@ pub enum LogError {
     /// A flush failed before: what is on the disk is not known any more, so nothing is written until the node starts again.
     #[error("the log is closed for writing since a flush of it failed")]
     Poisoned,
+    /// Bytes amid a log are no batch, and to end it there would lose what no other node has.
+    #[error("{} is damaged at byte {position}, and whole records follow: klog log repair takes the damage out and keeps them", path.display())]
+    Damaged {
+        /// The segment.
+        path: PathBuf,
+        /// Where in it the damage begins.
+        position: u64,
+    },
     /// A file of the folder cannot be what its name says, and cannot be made again from others.
     #[error("{}: {what}", path.display())]
     Malformed {

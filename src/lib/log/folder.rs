@@ -167,7 +167,7 @@ impl DataFolder {
             let entry = entry.map_err(io_at(&self.path))?;
             let folder = entry.path();
             let name = entry.file_name();
-            let Some(name) = name.to_str().filter(|_| entry.file_type().is_ok_and(|kind| kind.is_dir())) else { continue };
+            let Some(name) = name.to_str().filter(|_| folder.is_dir()) else { continue };
             let Some((topic, partition)) = name.rsplit_once('-') else { continue };
             let (Ok(topic), Some(partition)) = (TopicName::new(topic), partition.parse().ok().and_then(PartitionIndex::new)) else {
                 continue;

@@ -143,7 +143,7 @@ impl Log {
                 break;
             }
             let old = match topic.retention_ms.filter(|_| delete) {
-                Some(ms) => ms < now.0.saturating_sub(segment.newest_time(&folder).map_err(io_at(&*folder))?),
+                Some(ms) => segment.is_older_than(now.0.saturating_sub(ms), &folder).map_err(io_at(&*folder))?,
                 None => false,
             };
             let many = delete && topic.retention_bytes.is_some_and(|most| most.max(0).unsigned_abs() <= left - segment.bytes_len);

@@ -6,10 +6,12 @@
 //! | died, the machine did not ([`Shutdown::ProcessDied`]) | what was written: the page cache has it | the batches behind the last index entry, with checksums: the last append may be torn |
 //! | lost power, or is not known | what lies below the recovery point | every batch of the segments above, with checksums |
 //!
-//! Producers come from the newest snapshot and the headers behind it.
+//! What is read ends at the first bytes that are no batch, and so does the log, unless that would lose whole batches of which there is no other
+//! copy ([`OpenAs::irreplaceable_to`]). Producers come from the newest snapshot and the headers behind it.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,6 +20,7 @@ use super::compact::COMPACTING;
 use super::epochs::Epochs;
 use super::error::io_at;
 use super::flush::sync_segment;
+use super::index::AbortedTxn;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
@@ -27,7 +30,7 @@ use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
 use crate::os::{LogFile, remove_tree, write_file};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
-use crate::wire::records::{BatchHeader, BatchView, HEADER_LEN, RecordError};
+use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError};
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
 
@@ -40,6 +43,16 @@ pub struct OpenAs {
     pub recovery_point: Offset,
     /// Where the log began (DeleteRecords moves that); 0 where nobody noted it.
     pub log_start: Offset,
+    /// What lies below was whole when the last run ended, and no other node has it. Damage there is no crash's work: where batches follow it, the
+    /// log is not cut but refused ([`LogError::Damaged`]).
+    pub irreplaceable_to: Offset,
+}
+
+impl OpenAs {
+    /// For a log of which nothing was noted.
+    pub const fn after(shutdown: Shutdown) -> OpenAs {
+        OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO, irreplaceable_to: Offset::ZERO }
+    }
 }
 
 /// What stands in a log's folder.
@@ -55,6 +68,15 @@ struct Listing {
 enum ScanFrom {
     Start,
     LastEntry,
+}
+
+/// What came of reading a segment again.
+#[derive(Default)]
+struct Scanned {
+    /// Where it is to be cut, if something follows that is no whole batch.
+    torn_at: Option<u64>,
+    /// Whether there is an abort marker of which its index of aborted transactions says nothing.
+    has_unlisted_abort: bool,
 }
 
 impl Log {
@@ -145,11 +167,12 @@ impl Log {
     }
 
     fn open_segments(&mut self, opened: OpenAs, listing: &Listing) -> Result<(), LogError> {
-        let mut i = 0;
+        let (mut i, mut unlisted) = (0, None);
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
-            let indexed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || (lens.has_index && lens.has_timeindex));
+            // Whoever looks for a time passes over a segment whose index has none.
+            let indexed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || (lens.has_index && 0 < lens.timeindex));
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
             let synced = next.is_some_and(|next| next <= opened.recovery_point);
@@ -158,15 +181,17 @@ impl Log {
                 Shutdown::Clean => last.then_some(ScanFrom::LastEntry),
                 // The last but one too: the process may have died between making the next file and closing this one.
                 Shutdown::ProcessDied => (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry),
-                Shutdown::PowerLost => {
-                    // Whoever looks for a time passes over a segment without any, and earlier versions compacted without syncing the index.
-                    let timed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || 0 < lens.timeindex);
-                    (!synced || !timed).then_some(ScanFrom::Start)
-                }
+                Shutdown::PowerLost => (!synced).then_some(ScanFrom::Start),
             };
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
             if let Some(from) = from {
-                let torn_at = self.open_scan(i, from).map_err(io_at(&*self.folder))?;
+                let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from).map_err(io_at(&*self.folder))?;
+                if let Some(position) = torn_at.filter(|_| self.end < opened.irreplaceable_to) {
+                    self.open_refuse_damage(i, position, listing)?;
+                }
+                if has_unlisted_abort {
+                    unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
+                }
                 // What follows a hole is not a log's continuation. A gap without a hole is: compaction leaves them. It goes before the hole does, for
                 // the next start would take what is left for such a gap.
                 if !last && torn_at.is_some() {
@@ -181,11 +206,54 @@ impl Log {
             }
             i += 1;
         }
+        unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))
+    }
+
+    /// Fails where whole batches would go with the bytes from `position` on in the `i`th segment, which was read up to there.
+    fn open_refuse_damage(&self, i: usize, position: u64, listing: &Listing) -> Result<(), LogError> {
+        let Some((segment, later)) = self.segments.get(i..).and_then(<[Segment]>::split_first) else { return Ok(()) };
+        if later.first().is_some_and(|next| next.base == self.end) {
+            return Ok(());
+        }
+        let path = Kind::Log.path(&self.folder, segment.base);
+        let batch_follows = || -> io::Result<bool> {
+            let file = LogFile::open(&path)?;
+            let mut pieces = Pieces::new(&file, listing.segments.get(&segment.base).map_or(0, |lens| lens.log));
+            let mut after = position;
+            while let Some(at) = pieces.next_possible_batch(after)? {
+                if open_batch(pieces.batch_at(at)?, self.end).is_some() {
+                    return Ok(true);
+                }
+                after = at;
+            }
+            Ok(false)
+        };
+        match later.iter().any(|next| 0 < next.bytes_len) || batch_follows().map_err(io_at(&path))? {
+            true => Err(LogError::Damaged { path, position }),
+            false => Ok(()),
+        }
+    }
+
+    /// Makes the indexes of aborted transactions of these segments again: without them readers get what was aborted.
+    fn open_aborted(&mut self, places: RangeInclusive<usize>) -> io::Result<()> {
+        let folder = Arc::clone(&self.folder);
+        // Compaction may have taken the end of a transaction that is open in an old snapshot.
+        let first = self.segments.get(*places.start()).filter(|_| !self.config.topic.compact);
+        let known = first.and_then(|first| read_snapshot(&folder, first.base));
+        let (mut producers, from) = known.map_or((Producers::default(), 0), |known| (known, *places.start()));
+        for (i, segment) in self.segments.iter_mut().enumerate().take(places.end() + 1).skip(from) {
+            let (found, _) = replay_segment(segment, &folder, Offset::ZERO, &mut producers)?;
+            if places.contains(&i) {
+                segment.aborted.truncate(0, &Kind::TxnIndex.path(&folder, segment.base))?;
+                segment.add_aborted(found, &folder)?;
+                sync_segment(&folder, segment.base)?;
+            }
+        }
         Ok(())
     }
 
-    /// Reads the batches of a segment again and fills in its indexes. Returns where it is to be cut, if something follows that is no whole batch.
-    fn open_scan(&mut self, i: usize, from: ScanFrom) -> io::Result<Option<u64>> {
+    /// Reads the batches of a segment again and fills in its indexes of offsets and times.
+    fn open_scan(&mut self, i: usize, from: ScanFrom) -> io::Result<Scanned> {
         let folder = Arc::clone(&self.folder);
         let interval = self.config.topic.index_interval_bytes;
         let segment = self.segments.get_mut(i).expect("the caller counts them");
@@ -194,7 +262,7 @@ impl Log {
         self.end = segment.base;
         if file_len == 0 {
             segment.reset(0, &folder)?;
-            return Ok(None);
+            return Ok(Scanned::default());
         }
         let file = LogFile::open(&path)?;
         let mut pieces = Pieces::new(&file, file_len);
@@ -207,8 +275,13 @@ impl Log {
         let first_len = file.read_some_at(0, &mut first)?;
         let first = BatchHeader::read(first.get(..first_len).unwrap_or(&[])).ok();
         segment.first_timestamp = first.map(|first| first.max_timestamp).filter(|first| 0 <= *first);
+        // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
+        let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {
             let header = batch.header();
+            if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
+                has_unlisted_abort |= !segment.lists_abort(header.base_offset, &folder)?;
+            }
             segment.appended(header, &folder, interval);
             position += header.total_len() as u64;
             if let (Some(epoch), Some(base)) = (LeaderEpoch::new(header.leader_epoch), Offset::new(header.base_offset)) {
@@ -216,7 +289,7 @@ impl Log {
             }
             self.end = Offset::new(header.last_offset()).unwrap_or(self.end).next();
         }
-        Ok(Some(position).filter(|position| *position < file_len))
+        Ok(Scanned { torn_at: Some(position).filter(|position| *position < file_len), has_unlisted_abort })
     }
 
     /// Cuts a segment that was read again, if it has to be, and writes down what was found out.
@@ -241,9 +314,8 @@ impl Log {
 
     /// Takes out the segments behind the `i`th.
     fn open_drop_behind(&mut self, i: usize) -> Result<(), LogError> {
-        // An empty one that begins where the log ends is what a roll leaves that was interrupted: it stays.
-        let end = self.end;
-        if self.segments.len() == i + 2 && self.segments.get(i + 1).is_some_and(|next| next.base == end && next.bytes_len == 0) {
+        // Nothing is missing before one that begins where the log ends: a roll was interrupted, or a copy has caught room that was still to go.
+        if self.segments.get(i + 1).is_some_and(|next| next.base == self.end) {
             return Ok(());
         }
         self.remove_from(i + 1)
@@ -259,14 +331,15 @@ impl Log {
     fn open_producers(&mut self, mut snapshots: Vec<Offset>, now: WallMs) -> Result<(), LogError> {
         snapshots.sort_unstable();
         while let Some(at) = snapshots.pop() {
-            let path = Kind::Snapshot.path(&self.folder, at);
-            let read = if at <= self.end && self.start <= at { std::fs::read(&path).ok() } else { None };
-            if let Some(producers) = read.and_then(|bytes| snapshot::from_bytes(&bytes)) {
+            if (self.start..=self.end).contains(&at)
+                && let Some(producers) = read_snapshot(&self.folder, at)
+            {
                 self.producers = producers;
                 self.snapshot_at = Some(at);
                 break;
             }
             // Of records that are gone, or damaged.
+            let path = Kind::Snapshot.path(&self.folder, at);
             std::fs::remove_file(&path).map_err(io_at(path))?;
         }
         self.drop_snapshots(snapshots);
@@ -299,33 +372,40 @@ impl Log {
         if self.end <= from {
             return Ok(());
         }
-        let folder = Arc::clone(&self.folder);
-        for i in self.segment_of(from)..self.segments.len() {
-            let Some(segment) = self.segments.get(i) else { break };
-            let len = segment.bytes_len;
-            if len == 0 {
-                continue;
-            }
-            let file = LogFile::open(&Kind::Log.path(&folder, segment.base))?;
-            let mut pieces = Pieces::new(&file, len);
-            let mut position = segment.position_before(from, &folder)?;
-            let mut found = Vec::new();
-            while let Ok(batch) = pieces.batch_at(position)? {
-                let header = batch.header();
-                position += header.total_len() as u64;
-                if from.get() <= header.last_offset() && 0 <= header.producer_id {
-                    found.extend(self.producers.apply(header, marker_of(header, batch.bytes())));
-                }
-            }
-            self.bytes_since_snapshot += len - position.min(len);
-            let path = Kind::TxnIndex.path(&folder, segment.base);
-            if let Some(segment) = self.segments.get_mut(i).filter(|_| !found.is_empty()) {
-                found.into_iter().for_each(|aborted| segment.aborted.push(aborted.to_bytes(), || path.clone()));
-                segment.aborted.write(&path)?;
-            }
+        let first = self.segment_of(from);
+        for segment in self.segments.iter_mut().skip(first) {
+            let (found, bytes_len) = replay_segment(segment, &self.folder, from, &mut self.producers)?;
+            self.bytes_since_snapshot += bytes_len;
+            segment.add_aborted(found, &self.folder)?;
         }
         Ok(())
     }
+}
+
+/// Shows the batches of a segment from offset `from` on to `producers`. Returns the transactions that were aborted there, and how many bytes
+/// were read.
+fn replay_segment(segment: &Segment, folder: &Path, from: Offset, producers: &mut Producers) -> io::Result<(Vec<AbortedTxn>, u64)> {
+    let mut found = Vec::new();
+    if segment.bytes_len == 0 {
+        return Ok((found, 0));
+    }
+    let file = LogFile::open(&Kind::Log.path(folder, segment.base))?;
+    let mut pieces = Pieces::new(&file, segment.bytes_len);
+    let begin = segment.position_before(from, folder)?;
+    let mut position = begin;
+    while let Ok(batch) = pieces.batch_at(position)? {
+        let header = batch.header();
+        position += header.total_len() as u64;
+        if from.get() <= header.last_offset() && 0 <= header.producer_id {
+            found.extend(producers.apply(header, marker_of(header, batch.bytes())));
+        }
+    }
+    Ok((found, position - begin))
+}
+
+/// The producers as of an offset, if their snapshot is there and whole.
+fn read_snapshot(folder: &Path, at: Offset) -> Option<Producers> {
+    snapshot::from_bytes(&std::fs::read(Kind::Snapshot.path(folder, at)).ok()?)
 }
 
 /// What was found, if it is a whole batch that may follow what ends at `end`.
@@ -338,6 +418,12 @@ fn open_batch(found: Result<BatchView<'_>, RecordError>, end: Offset) -> Option<
 
 /// What is in the folder, without what an earlier run was about to delete.
 fn open_listing(folder: &Path) -> Result<Listing, LogError> {
+    if folder.is_symlink() && !folder.exists() {
+        return Err(LogError::Malformed {
+            path: folder.to_owned(),
+            what: "a link that leads nowhere: bring back what it led to, or remove it",
+        });
+    }
     std::fs::create_dir_all(folder).map_err(io_at(folder))?;
     remove_tree(&folder.join(COMPACTING)).map_err(io_at(folder))?;
     let mut listing = Listing::default();
@@ -351,12 +437,13 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
             continue;
         }
         let Some(base) = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == 20) else { continue };
-        let len = || entry.metadata().map(|metadata| metadata.len()).map_err(io_at(entry.path()));
+        // Of the file, also where this is a link to it.
+        let len = || std::fs::metadata(entry.path()).map(|metadata| metadata.len()).map_err(io_at(entry.path()));
         let mut lens = |set: fn(&mut FileLens, u64)| len().map(|len| set(listing.segments.entry(base).or_default(), len));
         match suffix {
             "log" => lens(|lens, len| lens.log = len)?,
             "index" => lens(|lens, len| (lens.index, lens.has_index) = (len, true))?,
-            "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
+            "timeindex" => lens(|lens, len| lens.timeindex = len)?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
             _ => (),

@@ -8,6 +8,9 @@ use crate::wire::records::{BatchHeader, BatchView, HEADER_LEN, RecordError};
 
 /// How much is read at once; a batch may be larger.
 const PIECE_BYTES: usize = 1 << 20;
+/// The magic byte of a batch, and where in it that is.
+const MAGIC: u8 = 2;
+const MAGIC_AT: u64 = 16;
 
 /// The first bytes of a file of batches, and the piece of them that was read last.
 pub(super) struct Pieces<'a> {
@@ -28,6 +31,19 @@ impl<'a> Pieces<'a> {
         let header = BatchHeader::read(self.bytes_at(position, HEADER_LEN)?);
         let bytes_len = header.map_or(HEADER_LEN, |header| header.total_len());
         Ok(BatchView::first(self.bytes_at(position, bytes_len)?))
+    }
+
+    /// The first place behind `position` at which a batch could begin, going by its magic byte alone.
+    pub(super) fn next_possible_batch(&mut self, position: u64) -> io::Result<Option<u64>> {
+        let mut from = position + 1;
+        loop {
+            let bytes = self.bytes_at(from + MAGIC_AT, 1)?;
+            match memchr::memchr(MAGIC, bytes) {
+                Some(at) => return Ok(Some(from + at as u64)),
+                None if bytes.is_empty() => return Ok(None),
+                None => from += bytes.len() as u64,
+            }
+        }
     }
 
     /// What stands at `position`: `bytes_len` bytes at least, unless there are not so many.

@@ -96,9 +96,8 @@ pub(super) struct Found {
 pub(super) struct FileLens {
     pub(super) log: u64,
     pub(super) index: u64,
-    /// Whether there are both index files: a segment that a crash left without them is read again.
+    /// Whether there is such a file, which may be empty: a segment that a crash left without it is read again.
     pub(super) has_index: bool,
-    pub(super) has_timeindex: bool,
     pub(super) timeindex: u64,
     pub(super) txnindex: u64,
 }
@@ -342,6 +341,30 @@ impl Segment {
         self.base + crate::types::RecordCount::new(i64::from(relative))
     }
 
+    /// Whether the index of aborted transactions has the one whose marker is at that offset.
+    pub(super) fn lists_abort(&self, marker: i64, folder: &Path) -> io::Result<bool> {
+        let entries = self.aborted.entries(|| Kind::TxnIndex.path(folder, self.base))?;
+        let found = entries.get(entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < marker));
+        Ok(found.is_some_and(|entry| AbortedTxn::from_bytes(entry).last == marker))
+    }
+
+    /// Adds transactions to that index, and writes it.
+    pub(super) fn add_aborted(&mut self, found: Vec<AbortedTxn>, folder: &Path) -> io::Result<()> {
+        let path = Kind::TxnIndex.path(folder, self.base);
+        found.into_iter().for_each(|aborted| self.aborted.push(aborted.to_bytes(), || path.clone()));
+        self.aborted.write(&path)
+    }
+
+    /// Whether all of its records are from before that time, in milliseconds since 1970. They are deleted for it, so the index has not the last word:
+    /// the batches behind its last entry are asked, too.
+    pub(super) fn is_older_than(&self, time: i64, folder: &Path) -> io::Result<bool> {
+        if time <= self.newest_time(folder)? {
+            return Ok(false);
+        }
+        let last = self.places(self.position_at_most(self.bytes_len, folder)?, folder)?;
+        Ok(last.map_while(Result::ok).all(|place| place.header.max_timestamp < time))
+    }
+
     /// The age that retention looks at, in milliseconds since 1970: the time of its youngest record or, where none has one, that at which the file
     /// was last written to (Kafka's `LogSegment.largestTimestamp`).
     pub(super) fn newest_time(&self, folder: &Path) -> io::Result<i64> {
@@ -386,7 +409,9 @@ impl Segment {
         let Ok(relative) = u32::try_from((offset - self.base).get()) else { return Ok(0) };
         let entries = self.offsets.entries(|| Kind::Index.path(folder, self.base))?;
         let after = entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative <= relative);
-        Ok(entries.before(after).map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position)))
+        let position = entries.before(after).map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position));
+        // A damaged entry is not to make the segment look as if it ended before.
+        Ok(if position < self.bytes_len { position } else { 0 })
     }
 
     /// The last indexed batch that begins at `position` or before.
@@ -427,7 +452,16 @@ impl Segment {
             return Ok(Some(following));
         }
         self.offsets.check_at_hand(source, || Kind::Index.path(folder, self.base))?;
-        for place in self.places(self.position_before(offset, folder)?, folder)?.read_from(source) {
+        let begin = self.position_before(offset, folder)?;
+        match self.find_from(begin, offset, folder, source)? {
+            // No sound entry leads behind what is looked for.
+            Some(found) if 0 < begin && found.position == begin && offset < found.base => self.find_from(0, offset, folder, source),
+            found => Ok(found),
+        }
+    }
+
+    fn find_from(&self, position: u64, offset: Offset, folder: &Path, source: ReadFrom) -> Result<Option<Found>, ReadError> {
+        for place in self.places(position, folder)?.read_from(source) {
             let place = place?;
             if offset.get() <= place.header.last_offset() {
                 return Ok(place.found());

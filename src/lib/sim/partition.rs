@@ -77,7 +77,7 @@ impl Part {
     pub fn open(opening: Opening<'_>, me: BrokerId, now: Tick, assignment: Assignment, rules: ReplicaRules) -> Part {
         let Opening { folder, index, topic, shutdown, mark } = opening;
         let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(index).expect("positive") };
-        let opened = OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO };
+        let opened = OpenAs::after(shutdown);
         let log = Log::open(folder.join(tp.to_string()), tp, topic, log_config(), opened, WallMs(1)).expect("opens");
         let marks = LogMarks { start: log.start(), high_watermark: mark.min(log.end()), end: log.end() };
         let replica = Replica::new(me, now, assignment, rules, marks);

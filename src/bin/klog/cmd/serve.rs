@@ -92,12 +92,14 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
     std::future::pending().await
 }
 
+const COMPACTION_NEEDS: &str = "it needs whole segments (klog log verify), and room to write one more (segment.bytes)";
+
 /// Says on stderr when compaction fails again and again: no client learns of that, and the logs only grow.
 async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Talk) -> Infallible {
     while failure.changed().await.is_ok() {
         let why = failure.borrow_and_update().clone();
         talk.warn(match why {
-            Some(why) => format!("compaction fails and is tried again: {why}; it has to write one more segment there (segment.bytes)"),
+            Some(why) => format!("compaction fails and is tried again: {why}; {COMPACTION_NEEDS}"),
             None => "compaction works again".to_owned(),
         });
     }

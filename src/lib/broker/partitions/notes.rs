@@ -26,6 +26,12 @@ impl Noted {
         let none = Offsets::new;
         Noted { shutdown: Shutdown::Clean, recovery: none(), starts: none(), marks: none(), cleaned: none() }
     }
+
+    /// How far a log was whole when the last run had ended, however it did.
+    pub(super) fn whole_to(&self, tp: &TopicPartition) -> Offset {
+        let committed = self.marks.get(tp).filter(|_| self.shutdown != Shutdown::PowerLost);
+        committed.max(self.recovery.get(tp)).copied().unwrap_or(Offset::ZERO)
+    }
 }
 
 /// See the file's head.

@@ -69,7 +69,7 @@ fn what_kafka_wrote_is_read_as_its_dump_tool_reads_it() {
         for found in folder.partitions().expect("lists") {
             let id = found.topic_id.expect("an id");
             let recovery_point = if shutdown == Shutdown::PowerLost { Offset::ZERO } else { recovery[&found.tp] };
-            let opened = OpenAs { shutdown, recovery_point, log_start: Offset::ZERO };
+            let opened = OpenAs { recovery_point, ..OpenAs::after(shutdown) };
             // Kafka keeps producers by wall time; this log is from 2026, and its data says 2023.
             let log = Log::open(found.folder, found.tp.clone(), id, config(&[]), opened, NOW).expect("opens");
             assert_eq!(log.end(), recovery[&found.tp]);

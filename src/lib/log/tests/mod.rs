@@ -38,7 +38,7 @@ pub(super) fn epoch(n: i32) -> LeaderEpoch {
     LeaderEpoch::new(n).expect("not negative")
 }
 
-pub(super) const CLEAN: OpenAs = OpenAs { shutdown: Shutdown::Clean, recovery_point: Offset::ZERO, log_start: Offset::ZERO };
+pub(super) const CLEAN: OpenAs = OpenAs::after(Shutdown::Clean);
 pub(super) const DIED: OpenAs = OpenAs { shutdown: Shutdown::ProcessDied, ..CLEAN };
 pub(super) const POWER: OpenAs = OpenAs { shutdown: Shutdown::PowerLost, ..CLEAN };
 

@@ -113,7 +113,7 @@ impl Run {
 
     fn reopen(&mut self, shutdown: Shutdown, torn: usize) {
         let log = self.log.take().expect("open");
-        let opened = OpenAs { shutdown, recovery_point: self.flushed, log_start: log.start() };
+        let opened = OpenAs { recovery_point: self.flushed, log_start: log.start(), ..OpenAs::after(shutdown) };
         if shutdown == Shutdown::Clean {
             log.close(NOW).expect("closes");
             self.flushed = offset(self.model.end);
