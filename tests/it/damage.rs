@@ -3,12 +3,13 @@
 use std::fs;
 use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::cli_records::{check, ok};
+use crate::cluster_local::{Did, Place};
 use crate::support::{LONG, Node, until};
 
 /// Every batch has an entry in the index, and the broker's own topics are small.
@@ -78,6 +79,11 @@ fn write_at(path: &Path, position: u64, bytes: &[u8]) {
 #[track_caller]
 fn keys_are(node: &Node, from: &str, expected: &str) {
     check(node, &["consume", "t", "-e", "-o", from, "-f", "%k"], expected);
+}
+
+#[track_caller]
+fn has_said(node: &Node, words: &str) {
+    until(words, LONG / 4, || node.stderr().contains(words).then_some(()));
 }
 
 #[test]
@@ -170,6 +176,112 @@ fn compaction_gives_damage_no_new_checksum() {
     let bytes = fs::read(data.file(0, "log")).unwrap();
     write_at(&data.file(0, "log"), bytes.windows(5).position(|bytes| bytes == b"first").unwrap() as u64, b"w");
     let node = data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]);
-    until("it is told", LONG / 4, || node.stderr().contains("t-0: the segment from 0 is damaged at byte 0").then_some(()));
+    has_said(&node, "t-0: the segment from 0 is damaged at byte 0");
     data.fails("log verify", "problem");
+}
+
+#[test]
+fn a_loss_is_told_once() {
+    for (lost, end) in [("t-0/00000000000000000006.log", 6), ("t-0", 0)] {
+        let data = Data::of_segments();
+        fs::rename(data.path(lost), data.0.path().join("lost")).unwrap();
+        let mut node = data.start(&[]);
+        has_said(&node, &format!("t-0 ends at offset {end}, and went to 9 before: those records are lost"));
+        ok(&node, &["produce", "t"], b"new\n");
+        check(&node, &["consume", "t", "-e", "-o", "-1", "-f", "%o"], &end.to_string());
+        node.kill();
+        assert_eq!(data.start(&[]).stderr(), "");
+    }
+}
+
+#[test]
+fn a_copy_of_a_partition_is_set_aside() {
+    let data = Data::of_segments();
+    assert!(Command::new("cp").arg("-r").args([data.path("t-0"), data.path("t-0-20260101")]).status().unwrap().success());
+    fs::write(data.path("t-0/partition.metadata"), "version: 0\ntopic_id: BwcHBwcHRweHBwcHBwcHBw").unwrap();
+    let mut node = data.start(&[]);
+    has_said(&node, "-stray holds no partition of this node");
+    node.stop();
+    let folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
+    let strays: Vec<PathBuf> = folders.filter(|folder| folder.to_string_lossy().ends_with("-stray")).collect();
+    assert!(strays.len() == 2 && strays.iter().all(|folder| folder.join("00000000000000000006.log").exists()), "{strays:?}");
+}
+
+#[test]
+fn a_checkpoint_that_is_none_stops_no_start() {
+    let data = Data::of_segments();
+    fs::write(data.path("replication-offset-checkpoint"), [0; 10]).unwrap();
+    fs::write(data.path("recovery-point-offset-checkpoint"), [0xff; 10]).unwrap();
+    let node = data.start(&[]);
+    assert_eq!(node.stderr().matches("not a checkpoint; the node goes on without it").count(), 2);
+    keys_are(&node, "0", "123456789");
+}
+
+#[test]
+fn deleted_records_stay_so_after_a_crash() {
+    let data = Data::of_segments();
+    let mut node = data.start(&[]);
+    ok(&node, &["topic", "trim", "t", "-o", "2", "-y"], b"");
+    node.kill();
+    keys_are(&data.start(&[]), "start", "3456789");
+}
+
+#[test]
+fn a_damaged_commit_is_told_and_not_served() {
+    let data = Data::after(|node| {
+        ok(node, &["produce", "t"], b"a\nb\nc\n");
+        (1..=3).for_each(|to| drop(ok(node, &["group", "reset", "g", "-t", "t", "--to", &to.to_string(), "-y"], b"")));
+    });
+    write_at(&data.path("__consumer_offsets-0/00000000000000000000.log"), 85, b"?");
+    let mut node = data.start(&[]);
+    has_said(&node, "__consumer_offsets-0: the batch from offset 0 is damaged");
+    node.stop();
+    data.repair();
+    check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
+}
+
+fn words(place: &Place, words: &str) -> Did {
+    place.klog(&words.split(' ').collect::<Vec<_>>())
+}
+
+/// Node 1 of three is the last in sync of topic `t`, which has the lines `a` and `b`; `accident` is given its folder and a copy of it from before
+/// the second line. Returns the cluster, which is down.
+fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, &Path)) -> Place {
+    let place = Place::new();
+    let (folder, copy) = (place.clusters().join("dev/node-1"), place.path("copy"));
+    let write = |line: &str| {
+        fs::write(place.path("line"), line).unwrap();
+        words(&place, &format!("produce t -l {}", place.path("line").display())).good();
+    };
+    place.cluster("up -d --port auto").good();
+    words(&place, &format!("topic create t --assign 1:2:3 -c min.insync.replicas={min_in_sync}")).good();
+    write("a");
+    place.cluster("stop 1").good();
+    assert!(Command::new("cp").arg("-a").args([&folder, &copy]).status().unwrap().success());
+    place.cluster("start 1").good();
+    until("all are in sync", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
+    write("b");
+    place.cluster("stop 2").good();
+    place.cluster("stop 3").good();
+    place.cluster("stop 1").good();
+    accident(&folder, &copy);
+    place
+}
+
+#[test]
+fn a_replica_that_has_lost_records_takes_none_from_the_others() {
+    let place = after_accident_of_last_leader(2, |folder, _| fs::remove_dir_all(folder.join("t-0")).unwrap());
+    place.cluster("up -d").good();
+    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+    assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0, and went to 2 before"));
+}
+
+#[test]
+fn an_old_copy_of_a_node_does_not_lead() {
+    let place =
+        after_accident_of_last_leader(1, |folder, copy| fs::remove_dir_all(folder).and_then(|()| fs::rename(copy, folder)).unwrap());
+    let up = place.cluster("up -d").good();
+    assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
+    place.cluster("elect --unclean -y").good();
+    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
 }

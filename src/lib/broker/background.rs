@@ -87,9 +87,7 @@ pub async fn checkpoints(node: Arc<Node>) {
 pub async fn mark_checkpoints(node: Arc<Node>) {
     loop {
         tokio::time::sleep(Duration::from_millis(node.settings().mark_checkpoint_ms)).await;
-        let node = node.clone();
-        // What cannot be written now is tried again.
-        let _ = tokio::task::spawn_blocking(move || node.partitions.checkpoint_marks()).await;
+        node.checkpoint_marks().await;
     }
 }
 

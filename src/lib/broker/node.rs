@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::controller::ClusterImage;
 use crate::log::DataFolder;
-use crate::types::{BrokerId, Clock, SystemClock, TopicPartition, Uuid};
+use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid};
 
 use super::disk::Disk;
 use super::flushes::Flushes;
@@ -119,8 +119,8 @@ impl Node {
         Ok((node, parts))
     }
 
-    /// Opens what an image gives to this node. Blocks; to be called once, before [`Node::follow`].
-    pub(super) fn open_partitions(&self, image: &ClusterImage) -> Result<(), PartitionsError> {
+    /// Opens what an image gives to this node, as [`Partitions::open`] does. Blocks; to be called once, before [`Node::follow`].
+    pub(super) fn open_partitions(&self, image: &ClusterImage) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.quotas.follow(image.access());
         self.partitions.open(&self.wanted(image))
     }
@@ -133,6 +133,12 @@ impl Node {
     pub fn follow(&self, image: &ClusterImage) -> Result<(), PartitionsError> {
         self.quotas.follow(image.access());
         self.partitions.follow(&self.wanted(image))
+    }
+
+    /// Notes where the logs begin and how far they are committed. What cannot be written now is tried again within seconds.
+    pub(super) async fn checkpoint_marks(self: &Arc<Node>) {
+        let node = Arc::clone(self);
+        let _ = tokio::task::spawn_blocking(move || node.partitions.checkpoint_marks()).await;
     }
 
     /// This node's number.

@@ -1,12 +1,13 @@
 //! The partitions of this node: opened at the start, kept in step with the cluster's image, closed at the end.
 //! Owns the data folder; must never decide what exists: the image says that.
 
+mod found;
 mod notes;
 #[cfg(test)]
 mod tests;
 mod upkeep;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -19,6 +20,7 @@ use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
 use super::groups::OFFSETS_TOPIC;
+use super::notices::Notices;
 use super::partition::Partition;
 use super::replication::Replication;
 use super::txn::TRANSACTIONS_TOPIC;
@@ -96,6 +98,7 @@ pub struct Partitions {
     /// Told by a partition whose closed segments are not on the disk.
     rolled: Arc<Notify>,
     notes: Notes,
+    notices: Notices,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
 }
@@ -160,6 +163,7 @@ impl Partitions {
         Partitions {
             me,
             notes: Notes::new(Arc::clone(&folder)),
+            notices: Notices::default(),
             folder,
             table: RwLock::default(),
             replication: Replication::default(),
@@ -175,6 +179,11 @@ impl Partitions {
     /// The topics as they are now.
     pub fn table(&self) -> Arc<Table> {
         Arc::clone(&self.table.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// What an operator is to be told of them.
+    pub fn notices(&self) -> &Notices {
+        &self.notices
     }
 
     /// What leaders here propose, whom this node follows, and who waits here to copy.
@@ -219,39 +228,23 @@ impl Partitions {
         self.removable.notify_one();
     }
 
-    /// Opens everything that the image gives to this node. Blocks; to be called once, before [`Partitions::follow`].
-    pub fn open(&self, wanted: &Wanted<'_>) -> Result<(), PartitionsError> {
+    /// Opens everything that the image gives to this node, and returns the partitions whose logs have lost committed records: the controller has to
+    /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
+    /// [`Partitions::follow`].
+    pub fn open(&self, wanted: &Wanted<'_>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.folder.note_opening();
-        let noted = self.notes.read(&self.remove_strays(wanted.image)?)?;
+        let mut noted = self.notes.read(&self.notices)?;
+        let sorted = self.sort_out(wanted.image, &noted)?;
+        self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
         self.folder.begin()?;
-        Ok(())
+        Ok(self.find_short(wanted.image, &noted, &sorted))
     }
 
     /// Makes the partitions what the image says. Blocks for as long as folders are made or renamed. Does what it can: after an error the
     /// next call tries again to open what could not be opened.
     pub fn follow(&self, wanted: &Wanted<'_>) -> Result<(), PartitionsError> {
         self.change(wanted, &Noted::nothing())
-    }
-
-    /// Folders of topics that are gone, or of an earlier life of a topic, are removed: they must never be served (KIP-516).
-    /// Returns what is left.
-    fn remove_strays(&self, image: &ClusterImage) -> Result<BTreeSet<TopicPartition>, PartitionsError> {
-        self.remove_later(self.folder.leftovers()?);
-        let mut here = BTreeSet::new();
-        for found in self.folder.partitions()? {
-            let known = image.topic(found.tp.topic.as_str());
-            let ours = known.is_some_and(|topic| {
-                let same_life = found.topic_id.is_none_or(|id| id == topic.id);
-                same_life && topic.partition(found.tp.partition).is_some_and(|partition| partition.replicas.contains(&self.me))
-            });
-            if ours {
-                here.insert(found.tp);
-            } else {
-                self.remove_later([Removal::of_partition(&found.folder)?]);
-            }
-        }
-        Ok(here)
     }
 
     fn change(&self, wanted: &Wanted<'_>, noted: &Noted) -> Result<(), PartitionsError> {
@@ -459,7 +452,7 @@ impl Partitions {
         let tp = TopicPartition { topic: topic.name.clone(), partition: index };
         let folder = self.folder.partition(&tp);
         if self.folder.topic_id(&tp).is_some_and(|id| id != topic.id) {
-            self.remove_later([Removal::of_partition(&folder)?]);
+            self.set_aside(&folder)?;
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
         let irreplaceable_to = if assignment.replicas.len() == 1 { noted.whole_to(&tp) } else { Offset::ZERO };
@@ -479,7 +472,7 @@ impl Partitions {
         self.notes.write(&self.table())
     }
 
-    /// Notes how far each log is committed.
+    /// Notes how far each log is committed and where it begins, as far as that has changed.
     pub fn checkpoint_marks(&self) -> Result<(), FolderError> {
         self.notes.write_marks(&self.table())
     }

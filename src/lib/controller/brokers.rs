@@ -15,7 +15,7 @@ use crate::types::{BrokerEpoch, BrokerId};
 use super::change::{Electorate, Next};
 use super::command::{BrokerLife, Logs, Refusal, Registration};
 use super::decide::Rules;
-use super::image::{Broker, ClusterImage};
+use super::image::{Broker, ClusterImage, Partition};
 use super::record::Record;
 
 /// Decides RegisterBroker.
@@ -42,6 +42,7 @@ pub(super) fn register(
     let broker = Broker {
         id,
         epoch: same.map_or(BrokerEpoch::new(index.max(later)).expect("not negative"), |same| same.epoch),
+        served_epoch: now.and_then(|now| now.served_epoch),
         incarnation: registration.incarnation,
         fenced: leads_on.is_none_or(|before| before.fenced),
         in_controlled_shutdown: same.is_some_and(|same| same.in_controlled_shutdown),
@@ -54,17 +55,29 @@ pub(super) fn register(
         records.push(Record::Broker(broker));
     }
     if !is_clean {
-        let electorate = Electorate::new(image, rules).without(id);
-        electorate.sweep(image, records, |partition| {
-            let next = || Next::of(partition).losing(id);
-            let counted_on = partition.isr.contains(&id) || partition.elr.contains(&id);
-            match registration.logs {
-                Logs::Gone if counted_on || partition.last_known_elr.contains(&id) => Some(next().forgetting(id)),
-                _ => counted_on.then(next),
+        let is_old_copy = matches!(registration.logs, Logs::Whole(of) if now.is_some_and(|now| Some(of) < now.served_epoch));
+        Electorate::new(image, rules).without(id).sweep(image, records, |partition| {
+            if registration.logs == Logs::Gone || (is_old_copy && 1 < partition.replicas.len()) {
+                return emptied(partition, id);
             }
+            (partition.isr.contains(&id) || partition.elr.contains(&id)).then(|| Next::of(partition).losing(id))
         });
+    } else if let Logs::Short(short) = &registration.logs {
+        let electorate = Electorate::new(image, rules);
+        for (topic, index) in short.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index))) {
+            // Where nobody has more, it goes on with what it has.
+            let next = topic.partition(index).filter(|now| 1 < now.replicas.len()).and_then(|now| emptied(now, id));
+            let settled = next.and_then(|next| next.settle(&electorate, electorate.rules_of(topic)));
+            records.extend(settled.map(|partition| Record::Partition { topic: topic.id, index, partition }));
+        }
     }
     Ok(epoch)
+}
+
+/// What becomes of a partition of which a node has lost committed records; nothing where it has a leader that does not count on that node.
+fn emptied(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
+    let counts = partition.isr.contains(&id) || partition.elr.contains(&id) || partition.leader.is_none();
+    (counts && partition.replicas.contains(&id)).then(|| Next::of(partition).forgetting(id))
 }
 
 /// Decides UnfenceBroker.
@@ -73,7 +86,7 @@ pub(super) fn unfence(image: &ClusterImage, life: BrokerLife, rules: &Rules<'_>,
     if broker.is_active() || broker.in_controlled_shutdown {
         return Ok(());
     }
-    records.push(Record::Broker(Broker { fenced: false, ..broker.clone() }));
+    records.push(Record::Broker(Broker { fenced: false, served_epoch: Some(broker.epoch), ..broker.clone() }));
     let electorate = Electorate::new(image, rules).with(life.broker);
     electorate.sweep(image, records, |partition| partition.leader.is_none().then(|| Next::of(partition)));
     Ok(())

@@ -8,7 +8,7 @@
 //! | who leads now, though it is shutting down | in sync and alive: nobody else can |
 //! | the first of the replicas that is in the ELR and active | it is the ISR alone then |
 //! | the last known leader | ISR and ELR are empty; it recovers |
-//! | the first of the replicas that is active | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
+//! | the first of the replicas that is active, and has lost nothing if there is such a one | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
 use std::collections::BTreeSet;
@@ -129,14 +129,12 @@ pub(super) struct Next<'a> {
     unclean: bool,
     /// Who has lost records, or is no node any more: it is in no ELR.
     lost: Option<BrokerId>,
-    /// Who is not even to lead as the last that did.
-    forgotten: Option<BrokerId>,
 }
 
 impl<'a> Next<'a> {
     /// A change that changes nothing yet.
     pub(super) fn of(now: &'a Partition) -> Next<'a> {
-        Next { now, to: now.clone(), preferred: false, unclean: false, lost: None, forgotten: None }
+        Next { now, to: now.clone(), preferred: false, unclean: false, lost: None }
     }
 
     /// Another ISR, as its leader found it; that ends a recovery.
@@ -164,9 +162,12 @@ impl<'a> Next<'a> {
         self
     }
 
-    /// The node has nothing left of the partition, and is not to lead it as the last that did.
-    pub(super) fn forgetting(self, id: BrokerId) -> Next<'a> {
-        Next { forgotten: Some(id), ..self }
+    /// The node is known to have lost committed records, and is not to lead as the last that did.
+    pub(super) fn forgetting(mut self, id: BrokerId) -> Next<'a> {
+        if !self.to.emptied.contains(&id) {
+            self.to.emptied.push(id);
+        }
+        self.losing(id)
     }
 
     /// The node is none any more, and in the ISR only where it is the last.
@@ -204,6 +205,7 @@ impl<'a> Next<'a> {
         self.settle_elr(rules);
         self.settle_leader(electorate, rules);
         let Next { now, mut to, .. } = self;
+        to.emptied.retain(|id| to.leader.is_none() && to.replicas.contains(id));
         // What a replica that leaves says of its log must not count for the one that it may begin anew (Kafka's `PartitionChangeBuilder`).
         if to.leader != now.leader || !now.replicas.iter().all(|id| to.replicas.contains(id)) {
             to.leader_epoch = now.leader_epoch.next();
@@ -251,7 +253,7 @@ impl<'a> Next<'a> {
         {
             to.last_known_elr = vec![*last];
         }
-        to.last_known_elr.retain(|id| to.replicas.contains(id) && self.forgotten != Some(*id));
+        to.last_known_elr.retain(|id| to.replicas.contains(id) && !to.emptied.contains(id));
     }
 
     fn settle_leader(&mut self, electorate: &Electorate<'_>, rules: ElectionRules) {
@@ -276,7 +278,8 @@ impl<'a> Next<'a> {
             [last] if to.isr.is_empty() && to.elr.is_empty() && electorate.active.contains(&last) => Some(last),
             _ => None,
         };
-        let anybody = || if self.unclean || rules.unclean { first(&|id| electorate.active.contains(id)) } else { None };
+        let unharmed = || first(&|id| electorate.active.contains(id) && !to.emptied.contains(id));
+        let anybody = || unharmed().or_else(|| first(&|id| electorate.active.contains(id))).filter(|_| self.unclean || rules.unclean);
         to.leader = last_known.or_else(anybody);
         if let Some(leader) = to.leader {
             to.isr = vec![leader];

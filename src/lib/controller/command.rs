@@ -108,7 +108,7 @@ pub enum Command {
 }
 
 /// What a node that comes back has of the logs that it wrote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Logs {
     /// All of them, as it wrote them under that epoch. Where that is not the epoch of its last registration they are of before.
     Whole(BrokerEpoch),
@@ -116,6 +116,8 @@ pub enum Logs {
     Unsure,
     /// None: its disk is a new one. It is not to lead as the last that is known to have led either.
     Gone,
+    /// Said by a process that is registered and has opened them: these lack committed records, and it counts for them as if they were gone.
+    Short(Vec<(TopicId, PartitionIndex)>),
 }
 
 /// A process that wants to be a node.

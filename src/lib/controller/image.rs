@@ -17,6 +17,8 @@ pub struct Broker {
     pub id: BrokerId,
     /// Which of its registrations this is.
     pub epoch: BrokerEpoch,
+    /// The last one under which it was unfenced: logs that were written under an earlier one are an old copy.
+    pub served_epoch: Option<BrokerEpoch>,
     /// Names the process: made anew at every start.
     pub incarnation: Uuid,
     /// Whether it is taken for dead, or has not shown yet that it is alive: it leads nothing and joins no ISR.
@@ -50,6 +52,8 @@ pub struct Partition {
     pub elr: Vec<BrokerId>,
     /// Who led when the last of both went: it may lead again where nobody else can.
     pub last_known_elr: Vec<BrokerId>,
+    /// Those that have lost committed records since it had a leader last: an unclean election takes them last.
+    pub emptied: Vec<BrokerId>,
     /// Those of the replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,
     /// Those of the replicas that go when the reassignment is done.

@@ -129,7 +129,17 @@ mod tests {
         for (id, fenced) in [(1, false), (2, true), (3, false)] {
             let BrokerLife { broker: id, epoch } = life(id, 4);
             let (incarnation, in_controlled_shutdown) = (Uuid::ZERO, false);
-            let broker = Broker { id, epoch, incarnation, fenced, in_controlled_shutdown, advertised: None, internal: None, rack: None };
+            let broker = Broker {
+                id,
+                epoch,
+                served_epoch: None,
+                incarnation,
+                fenced,
+                in_controlled_shutdown,
+                advertised: None,
+                internal: None,
+                rack: None,
+            };
             image.apply(&Record::Broker(broker));
         }
         let mut leases = Leases::new(100);

@@ -131,6 +131,7 @@ mod tests {
                 incarnation: Uuid::ZERO,
                 fenced: false,
                 in_controlled_shutdown: false,
+                served_epoch: None,
                 advertised: None,
                 internal: None,
                 rack,

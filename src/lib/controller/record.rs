@@ -135,7 +135,7 @@ message! {
     BrokerBody {
         id: i32 => 0.., host: Option<String> => 0..; null 0.., port: i32 => 0.., rack: Option<String> => 0..; null 0..,
         epoch: i64 => 0..; tag 0, incarnation: Uuid => 0..; tag 1, fenced: bool => 0..; tag 2, in_controlled_shutdown: bool => 0..; tag 3,
-        internal_host: Option<String> => 0..; tag 4; null 0.., internal_port: i32 => 0..; tag 5,
+        internal_host: Option<String> => 0..; tag 4; null 0.., internal_port: i32 => 0..; tag 5, served_epoch: i64 => 0..; tag 6; default -1,
     }
     RemoveBrokerBody { id: i32 => 0.. }
     TopicBody { name: String => 0.., id: Uuid => 0.. }
@@ -143,7 +143,7 @@ message! {
         topic: Uuid => 0.., index: i32 => 0.., replicas: Vec<i32> => 0.., isr: Vec<i32> => 0.., leader: i32 => 0..; default -1,
         leader_epoch: i32 => 0.., partition_epoch: i32 => 0..,
         elr: Vec<i32> => 0..; tag 0, last_known_elr: Vec<i32> => 0..; tag 1, adding: Vec<i32> => 0..; tag 2, removing: Vec<i32> => 0..; tag 3,
-        recovering: bool => 0..; tag 4,
+        recovering: bool => 0..; tag 4, emptied: Vec<i32> => 0..; tag 5,
     }
     RemoveTopicBody { id: Uuid => 0.. }
     TopicSettingBody { topic: Uuid => 0.., name: String => 0.., value: Option<String> => 0..; null 0.. }
@@ -277,6 +277,7 @@ fn broker_body(broker: &Broker) -> BrokerBody {
         port: port(&broker.advertised),
         rack: broker.rack.clone(),
         epoch: broker.epoch.get(),
+        served_epoch: broker.served_epoch.map_or(-1, BrokerEpoch::get),
         incarnation: broker.incarnation,
         fenced: broker.fenced,
         in_controlled_shutdown: broker.in_controlled_shutdown,
@@ -293,6 +294,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
     Ok(Record::Broker(Broker {
         id: broker_id(body.id)?,
         epoch: BrokerEpoch::new(body.epoch).ok_or(RecordError::OutOfRange { what: "broker epoch" })?,
+        served_epoch: BrokerEpoch::new(body.served_epoch),
         incarnation: body.incarnation,
         fenced: body.fenced,
         in_controlled_shutdown: body.in_controlled_shutdown,
@@ -314,6 +316,7 @@ fn partition_body(topic: TopicId, index: PartitionIndex, partition: &Partition) 
         partition_epoch: partition.partition_epoch,
         elr: numbers(&partition.elr),
         last_known_elr: numbers(&partition.last_known_elr),
+        emptied: numbers(&partition.emptied),
         adding: numbers(&partition.adding),
         removing: numbers(&partition.removing),
         recovering: partition.recovering,
@@ -327,6 +330,7 @@ fn partition(body: PartitionBody) -> Result<Record, RecordError> {
         isr: ids(body.isr)?,
         elr: ids(body.elr)?,
         last_known_elr: ids(body.last_known_elr)?,
+        emptied: ids(body.emptied)?,
         adding: ids(body.adding)?,
         removing: ids(body.removing)?,
         leader: BrokerId::new(body.leader),
@@ -423,6 +427,7 @@ mod tests {
             incarnation: Uuid::ZERO,
             fenced: false,
             in_controlled_shutdown: false,
+            served_epoch: None,
             advertised: None,
             internal: None,
             rack: None,
@@ -434,6 +439,7 @@ mod tests {
             incarnation: topic,
             fenced: true,
             in_controlled_shutdown: true,
+            served_epoch: BrokerEpoch::new(3),
             advertised: Some(("a.example".to_owned(), 65_535)),
             internal: Some(("b.example".to_owned(), 1)),
             rack: Some("r".to_owned()),
@@ -454,6 +460,7 @@ mod tests {
             replicas: five.to_vec(),
             elr: vec![five[0]],
             last_known_elr: vec![five[1]],
+            emptied: vec![five[2]],
             adding: vec![five[2], five[3]],
             removing: vec![five[4]],
             leader: Some(five[0]),

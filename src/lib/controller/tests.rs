@@ -165,8 +165,13 @@ fn shown_partition(partition: &Partition) -> String {
     let leader = partition.leader.map_or("nobody".to_owned(), |id| id.to_string());
     let (replicas, isr) = (shown_ids(&partition.replicas), shown_ids(&partition.isr));
     let mut out = format!("replicas {replicas} isr {isr} leader {leader} epoch {}/{}", partition.leader_epoch, partition.partition_epoch);
-    let more =
-        [("elr", &partition.elr), ("last", &partition.last_known_elr), ("adding", &partition.adding), ("removing", &partition.removing)];
+    let more = [
+        ("elr", &partition.elr),
+        ("last", &partition.last_known_elr),
+        ("emptied", &partition.emptied),
+        ("adding", &partition.adding),
+        ("removing", &partition.removing),
+    ];
     for (name, ids) in more.iter().filter(|(_, ids)| !ids.is_empty()) {
         write!(out, " {name} {}", shown_ids(ids)).expect("a string takes all");
     }
@@ -295,6 +300,7 @@ impl Bench {
     }
 
     /// `1 inc=2 clean rack=east`, clean meaning that nothing was lost since its last life, empty that everything was, alone that it has no internal listener; a second word that is none of these is the rack too.
+    /// `of=4`: its logs are of that epoch; `short=t`: it has opened them, and partition 0 of that topic lacks records.
     fn registration(&self, words: &[&str]) -> Registration {
         let named = |name: &str| words[1..].iter().find_map(|word| word.strip_prefix(name));
         let broker = BrokerId::new(number(words[0])).expect("an id");
@@ -305,6 +311,11 @@ impl Bench {
             incarnation: Uuid::from_bytes([named("inc=").map_or(0, number); 16]),
             logs: match self.image.broker(broker) {
                 _ if words.contains(&"empty") => Logs::Gone,
+                _ if named("short=").is_some() => {
+                    let topic = named("short=").unwrap_or_default();
+                    Logs::Short(vec![(self.image.topic(topic).expect("a topic").id, PartitionIndex::new(0).expect("a number"))])
+                }
+                _ if named("of=").is_some() => Logs::Whole(BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch")),
                 Some(now) if words.contains(&"clean") => Logs::Whole(now.epoch),
                 Some(_) | None => Logs::Unsure,
             },

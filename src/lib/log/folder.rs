@@ -243,6 +243,7 @@ impl DataFolder {
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Offsets::new()),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(FolderError::Malformed { path, what: "checkpoint" }),
             Err(error) => return Err(io_at(&path)(error)),
         };
         let mut lines = text.lines();

@@ -47,15 +47,7 @@ impl Removal {
 
     /// Renames a partition's folder so that no start finds it again; the rest is the job's.
     pub fn of_partition(folder: &Path) -> Result<Removal, LogError> {
-        let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(io::Error::other).map_err(io_at(folder))?;
-        let unique: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
-        // Kafka shortens the name so that the whole stays within a file name's 255 bytes.
-        let mut name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        name.truncate(255 - ".-delete".len() - unique.len());
-        let aside = folder.with_file_name(format!("{name}.{unique}-delete"));
-        std::fs::rename(folder, &aside).map_err(io_at(folder))?;
-        Ok(Removal::of_renamed(aside))
+        rename_uniquely(folder, "delete").map(Removal::of_renamed)
     }
 
     /// Deletes them.
@@ -69,6 +61,23 @@ impl Removal {
         }
         Ok(())
     }
+}
+
+/// Renames a folder that has a partition's name and is none, so that no start finds it again and nobody deletes it. Returns where it is now.
+pub fn set_stray_aside(folder: &Path) -> Result<PathBuf, LogError> {
+    rename_uniquely(folder, "stray")
+}
+
+/// To `NAME.UNIQUE-ENDING`, as Kafka does, which also shortens the name so that the whole stays within a file name's 255 bytes.
+fn rename_uniquely(folder: &Path, ending: &str) -> Result<PathBuf, LogError> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).map_err(io::Error::other).map_err(io_at(folder))?;
+    let unique: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    name.truncate(255 - ".-".len() - unique.len() - ending.len());
+    let aside = folder.with_file_name(format!("{name}.{unique}-{ending}"));
+    std::fs::rename(folder, &aside).map_err(io_at(folder))?;
+    Ok(aside)
 }
 
 impl Log {

@@ -40,7 +40,7 @@ pub use error::{AppendError, LogError, ReadError};
 pub use flush::{FlushJob, FlushedTo};
 pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown};
 pub use index::AbortedTxn;
-pub use keep::{Housekeeping, Removal};
+pub use keep::{Housekeeping, Removal, set_stray_aside};
 pub use open::OpenAs;
 pub use producers::{Marker, ProducerView};
 pub use read::{ReadFrom, TimedOffset};

@@ -144,7 +144,9 @@ pub enum RaftError {
         file: &'static str,
     },
     /// Bytes in the middle of a file have changed: that was no crash.
-    #[error("{file}: the bytes at {position} are damaged, and sound ones follow")]
+    #[error(
+        "{file}: the bytes at {position} are damaged, and sound ones follow: put a copy back, or empty the data folder where other nodes have it all"
+    )]
     Damaged {
         /// The file's name.
         file: &'static str,

@@ -296,7 +296,7 @@ const ELECT: Verb = Verb {
         plains("topic", "TOPIC[:N,…]", "Topics, or partitions of them").live(Live::Topics),
         switch("unclean", "Let a replica that is not in sync lead where no other lives: acknowledged records may be lost"),
         YES,
-        switch("dry-run", "Only show who would lead"),
+        switch("dry-run", "Only show who would lead, or could"),
     ],
     verbs: &[],
     run: Some(cluster::ask::elect),

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
-use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Server, ServerConfig};
+use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Notices, Server, ServerConfig};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
@@ -54,6 +55,9 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
         // A node that waits for the others of its cluster is not to be killed for that.
         _ = ends.next() => return Ok(()),
     };
+    let node = Arc::clone(server.node());
+    let notices = node.partitions.notices();
+    notices.take().into_iter().for_each(|notice| talk.warn(notice));
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let told = if talk.json {
         talk.object(&json!({ "id": id.get(), "address": server.address().to_string(), "data": data, "metrics": metrics }))
@@ -65,17 +69,26 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     if let Err(error) = told {
         talk.warn(format!("{error}; node {id} is ready on {}", server.address()));
     }
-    let disk = tell_disk(server.node().disk.watch(), data, talk);
-    let compaction = tell_compaction(server.node().disk.watch_compaction(), talk);
+    let disk = tell_disk(node.disk.watch(), data, talk);
+    let compaction = tell_compaction(node.disk.watch_compaction(), talk);
     let failed = tokio::select! {
         _ = ends.next() => None,
         why = server.failed() => Some(why),
         never = disk => match never {},
         never = compaction => match never {},
+        never = tell_notices(notices, talk) => match never {},
     };
     let stopped = server.stop().await;
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node cannot go on: {why}")))?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without writing everything down: {error}"))
+}
+
+/// Says on stderr what the node finds wrong in its data folder.
+async fn tell_notices(notices: &Notices, talk: Talk) -> Infallible {
+    loop {
+        notices.added().await;
+        notices.take().into_iter().for_each(|notice| talk.warn(notice));
+    }
 }
 
 /// Says on stderr when the disk takes no more records, and when it does again: clients only learn that they are refused.

@@ -7,13 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::controller::ClusterImage;
-use crate::log::ValidBatch;
+use crate::log::{ReadError, ValidBatch};
 use crate::replica::{Acks, Outcome, Refusal};
 use crate::types::{Clock as _, LeaderEpoch, Offset, WallMs, limits};
 use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, BatchView, ProducerStamp, split_batches};
 
 use super::super::node::Node;
-use super::super::partition::{Partition, WriteError, Written};
+use super::super::notices::Notice;
+use super::super::partition::{Partition, PartitionReadError, WriteError, Written};
 
 /// How long a coordinator waits before it looks again whether its log is committed, in milliseconds.
 const SETTLE_MS: u64 = 100;
@@ -107,18 +108,30 @@ impl OwnLog {
         true
     }
 
-    /// Shows every batch to `visit`, oldest first, until that says that it makes no sense. `None` if the log cannot be read to its end. Blocks.
-    pub fn replay(&self, mut visit: impl FnMut(&BatchView<'_>) -> Option<()>) -> Option<()> {
+    /// Shows every batch to `visit`, oldest first, until that says that it makes no sense. `None` if the log cannot be read to its end; where
+    /// it is damaged, the operator is told. Blocks.
+    pub fn replay(&self, node: &Node, mut visit: impl FnMut(&BatchView<'_>) -> Option<()>) -> Option<()> {
+        let tell =
+            |why: String| node.partitions.notices().add(&Notice::Coordinator { folder: node.folder.partition(self.partition.tp()), why });
         let mut at = self.partition.marks(None).ok()?.log_start;
-        while let Some(bytes) = self.partition.read_copy(at, READ_BYTES).ok()? {
+        loop {
+            let bytes = match self.partition.read_copy(at, READ_BYTES) {
+                Ok(Some(bytes)) => bytes,
+                Ok(None) => return Some(()),
+                Err(PartitionReadError::Read(error @ ReadError::Damaged { .. })) => {
+                    tell(error.to_string());
+                    return None;
+                }
+                Err(_) => return None,
+            };
+            // A read ends with whole batches.
             for batch in split_batches(&bytes) {
-                // A read ends with whole batches.
-                let batch = batch.ok()?;
+                let batch = batch.and_then(|batch| batch.check_crc().map(|()| batch));
+                let batch = batch.map_err(|error| tell(format!("the batch from offset {at} is damaged: {error}"))).ok()?;
                 visit(&batch)?;
                 at = at.max(Offset::new(batch.header().last_offset())?.next());
             }
         }
-        Some(())
     }
 
     /// Appends a batch. To be called under the coordinator's lock, so that the log has the order of its steps.

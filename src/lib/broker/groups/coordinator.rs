@@ -46,7 +46,7 @@ impl Sort for OfGroups {
     }
 
     fn load(log: &OwnLog, node: &Node) -> Option<(Core, ())> {
-        let mut groups = replay::groups_in(log, Arc::new(rules(&node.settings())))?;
+        let mut groups = replay::groups_in(log, node, Arc::new(rules(&node.settings())))?;
         let mut effects = Vec::new();
         groups.replayed(node.now(), node.groups.view.of(node), &mut effects);
         assert!(effects.is_empty(), "nobody has asked for anything yet");

@@ -7,11 +7,12 @@ use crate::types::WallMs;
 use crate::wire::records::{BatchView, ControlType};
 
 use super::super::coordinators::{OwnLog, each_record};
+use super::super::node::Node;
 
 /// The groups that the log's records tell of, with the offsets of transactions that are open still; none if it cannot be read to its end. Blocks.
-pub(super) fn groups_in(log: &OwnLog, rules: Arc<GroupRules>) -> Option<Groups> {
+pub(super) fn groups_in(log: &OwnLog, node: &Node, rules: Arc<GroupRules>) -> Option<Groups> {
     let mut groups = Groups::new(rules);
-    log.replay(|batch| replay(&mut groups, batch))?;
+    log.replay(node, |batch| replay(&mut groups, batch))?;
     Some(groups)
 }
 

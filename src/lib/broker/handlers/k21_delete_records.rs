@@ -36,6 +36,10 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
         });
         begun.push((topic.name, partitions.collect::<Vec<_>>()));
     }
+    if begun.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok()) {
+        // Else they would be back after a crash. A full disk is no reason to refuse: this is what makes room.
+        cx.node.checkpoint_marks().await;
+    }
     let mut response = DeleteRecordsResponse::default();
     for (name, begun) in begun {
         let mut partitions = Vec::with_capacity(begun.len());

@@ -93,6 +93,7 @@ impl Partition {
             Heard::NotNow => LeaderSaid::NotNow,
             Heard::Failed => LeaderSaid::Failed,
         };
+        let committed = state.replica.high_watermark();
         let moved_back = match state.replica.copied(asked, log.latest_epoch(), said) {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
@@ -113,7 +114,9 @@ impl Partition {
             }
         };
         state.log_cut(tick);
-        Ok(if moved_back? { Copied::NoteRecoveryPoint } else { Copied::AskOn })
+        // After an unclean election. The next start would take the mark that is noted for the sign of a loss.
+        let is_mark_back = state.replica.high_watermark() < committed;
+        Ok(if moved_back? || is_mark_back { Copied::NoteRecoveryPoint } else { Copied::AskOn })
     }
 }
 

@@ -4,8 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::super::notices::{Notice, Notices};
 use super::Table;
-use crate::log::{Checkpoint, DataFolder, FolderError, Offsets, Shutdown};
+use super::found::Sorted;
+use crate::log::{Checkpoint, DataFolder, FolderError, Log, Offsets, Shutdown};
 use crate::types::{Offset, TopicName, TopicPartition};
 
 /// So many names of deleted topics are remembered; with more, the notes are written anew without them.
@@ -47,6 +49,8 @@ struct State {
     is_closed: bool,
     /// The high watermarks that this run noted last.
     marks: Option<Offsets>,
+    /// The same of where the logs begin.
+    starts: Option<Offsets>,
     /// Topics of which logs are gone, and may still be noted.
     deleted: BTreeSet<TopicName>,
 }
@@ -60,17 +64,14 @@ impl Notes {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the last run noted of the logs that are here. What it noted of others is forgotten, also on the disk: a log may begin under such a
-    /// name, and this run may end before it notes anything.
-    pub(super) fn read(&self, here: &BTreeSet<TopicPartition>) -> Result<Noted, FolderError> {
-        let read = |which| -> Result<Offsets, FolderError> {
-            let mut offsets = self.folder.read_checkpoint(which)?;
-            let count = offsets.len();
-            offsets.retain(|tp, _| here.contains(tp));
-            if offsets.len() < count {
-                self.folder.write_checkpoint(which, &offsets)?;
+    /// What the last run noted. A file that makes no sense is told, and counts as empty.
+    pub(super) fn read(&self, notices: &Notices) -> Result<Noted, FolderError> {
+        let read = |which| match self.folder.read_checkpoint(which) {
+            Err(error @ FolderError::Malformed { .. }) => {
+                notices.add(&Notice::Checkpoint(error));
+                self.folder.write_checkpoint(which, &Offsets::new()).map(|()| Offsets::new())
             }
-            Ok(offsets)
+            read => read,
         };
         Ok(Noted {
             shutdown: self.folder.shutdown(),
@@ -81,33 +82,42 @@ impl Notes {
         })
     }
 
-    /// Notes how far each log is on the disk and where it begins, so that the next start reads little again.
-    pub(super) fn write(&self, table: &Table) -> Result<(), FolderError> {
-        self.write_under(&self.state(), table)
+    /// Forgets what was noted of logs that are not here, also on the disk: a log may begin under such a name, and this run may end before it notes
+    /// anything. The marks of those that are missing stay, for nothing else tells of the loss.
+    pub(super) fn forget_others(&self, noted: &mut Noted, sorted: &Sorted) -> Result<(), FolderError> {
+        for (which, offsets) in [
+            (Checkpoint::RecoveryPoint, &mut noted.recovery),
+            (Checkpoint::LogStart, &mut noted.starts),
+            (Checkpoint::HighWatermark, &mut noted.marks),
+            (Checkpoint::Cleaned, &mut noted.cleaned),
+        ] {
+            let count = offsets.len();
+            offsets.retain(|tp, _| sorted.here.contains(tp) || (which == Checkpoint::HighWatermark && sorted.missing.contains(tp)));
+            if offsets.len() < count {
+                self.folder.write_checkpoint(which, offsets)?;
+            }
+        }
+        Ok(())
     }
 
-    fn write_under(&self, state: &State, table: &Table) -> Result<(), FolderError> {
+    /// Notes everything, so that the next start reads little again.
+    pub(super) fn write(&self, table: &Table) -> Result<(), FolderError> {
+        self.write_under(&mut self.state(), table)
+    }
+
+    fn write_under(&self, state: &mut State, table: &Table) -> Result<(), FolderError> {
         if state.is_closed {
             return Ok(());
         }
-        let (mut recovery, mut starts, mut cleaned) = (Offsets::new(), Offsets::new(), Offsets::new());
-        for partition in table.partitions() {
-            let tp = partition.tp();
-            if let Some((point, start, clean)) = partition.with_log(|log| (log.sealed_end(), log.start(), log.cleaned_to())) {
-                if Offset::ZERO < clean {
-                    cleaned.insert(tp.clone(), clean);
-                }
-                recovery.insert(tp.clone(), point);
-                starts.insert(tp.clone(), start);
-            }
-        }
-        self.folder.write_checkpoint(Checkpoint::RecoveryPoint, &recovery)?;
-        self.folder.write_checkpoint(Checkpoint::LogStart, &starts)?;
+        self.folder.write_checkpoint(Checkpoint::RecoveryPoint, &offsets_of(table, Log::sealed_end))?;
+        self.write_marks_under(state, table)?;
+        let mut cleaned = offsets_of(table, Log::cleaned_to);
+        cleaned.retain(|_, to| Offset::ZERO < *to);
         self.folder.write_checkpoint(Checkpoint::Cleaned, &cleaned)
     }
 
-    /// Notes how far each log is committed, unless that is what was noted last. A replica that begins with its mark far back shows its
-    /// readers less than they have seen until it hears more.
+    /// Notes where each log begins and how far it is committed, unless that is what was noted last. A replica that begins with either far back
+    /// shows its readers what was deleted, or less than they have seen, until it hears more.
     pub(super) fn write_marks(&self, table: &Table) -> Result<(), FolderError> {
         self.write_marks_under(&mut self.state(), table)
     }
@@ -115,9 +125,13 @@ impl Notes {
     fn write_marks_under(&self, state: &mut State, table: &Table) -> Result<(), FolderError> {
         let open = table.partitions().filter(|partition| partition.with_log(|_| ()).is_some());
         let marks: Offsets = open.map(|partition| (partition.tp().clone(), partition.high_watermark())).collect();
-        if !state.is_closed && state.marks.as_ref() != Some(&marks) {
-            self.folder.write_checkpoint(Checkpoint::HighWatermark, &marks)?;
-            state.marks = Some(marks);
+        let starts = offsets_of(table, Log::start);
+        for (which, last, now) in [(Checkpoint::LogStart, &mut state.starts, starts), (Checkpoint::HighWatermark, &mut state.marks, marks)]
+        {
+            if !state.is_closed && last.as_ref() != Some(&now) {
+                self.folder.write_checkpoint(which, &now)?;
+                *last = Some(now);
+            }
         }
         Ok(())
     }
@@ -132,8 +146,7 @@ impl Notes {
     pub(super) fn make_way<'a>(&self, mut topics: impl Iterator<Item = &'a TopicName>, table: &Table) -> Result<(), FolderError> {
         let mut state = self.state();
         if topics.any(|topic| state.deleted.contains(topic)) || DELETED_MAX < state.deleted.len() {
-            self.write_under(&state, table)?;
-            self.write_marks_under(&mut state, table)?;
+            self.write_under(&mut state, table)?;
             state.deleted.clear();
         }
         Ok(())
@@ -150,4 +163,9 @@ impl Notes {
         self.folder.write_checkpoint(Checkpoint::LogStart, starts)?;
         self.folder.write_checkpoint(Checkpoint::HighWatermark, marks)
     }
+}
+
+/// One offset of each log that is open.
+fn offsets_of(table: &Table, offset: fn(&Log) -> Offset) -> Offsets {
+    table.partitions().filter_map(|partition| Some((partition.tp().clone(), partition.with_log(offset)?))).collect()
 }

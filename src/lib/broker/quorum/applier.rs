@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::controller::{ClusterImage, Record, RecordError};
-use crate::types::{Uuid, limits};
+use crate::types::{PartitionIndex, TopicId, Uuid, limits};
 
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
@@ -42,8 +42,8 @@ pub enum Ask {
     Role(Numbered),
     /// The state is wanted as a snapshot.
     Snapshot,
-    /// The partitions are to be opened: until then only the image changes.
-    Open(oneshot::Sender<Result<(), PartitionsError>>),
+    /// The partitions are to be opened: until then only the image changes. The answer names those that have lost records.
+    Open(oneshot::Sender<Result<Vec<(TopicId, PartitionIndex)>, PartitionsError>>),
     /// The end.
     Stop,
 }

@@ -12,7 +12,7 @@ use crate::controller::{BrokerLife, Command, Ineligibility, IsrAnswer, IsrChange
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::api::k30001_control::{
     Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, Heartbeat, IsrMember, LATER, NOT_CONTROLLER,
-    PartitionAnswer, PartitionChange, Register, STALE,
+    PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
 };
 use crate::wire::error::ErrorCode;
 
@@ -299,12 +299,16 @@ fn register_to_wire(registration: &Registration) -> Register {
         incarnation: registration.incarnation,
         clean_epoch: match registration.logs {
             Logs::Whole(epoch) => epoch.get(),
-            Logs::Unsure => -1,
+            Logs::Unsure | Logs::Short(_) => -1,
             Logs::Gone => LOGS_GONE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
+        short: match &registration.logs {
+            Logs::Short(short) => short.iter().map(|(topic, index)| ShortLog { topic: *topic, index: index.get() }).collect(),
+            Logs::Whole(_) | Logs::Unsure | Logs::Gone => Vec::new(),
+        },
     }
 }
 
@@ -339,6 +343,9 @@ fn registration_of(register: Register) -> Option<Registration> {
         broker: BrokerId::new(register.broker)?,
         incarnation: register.incarnation,
         logs: match register.clean_epoch {
+            _ if !register.short.is_empty() => {
+                Logs::Short(register.short.iter().map(|log| Some((log.topic, PartitionIndex::new(log.index)?))).collect::<Option<_>>()?)
+            }
             LOGS_GONE => Logs::Gone,
             epoch => BrokerEpoch::new(epoch).map_or(Logs::Unsure, Logs::Whole),
         },

@@ -441,7 +441,17 @@ mod tests {
         for id in ids(registered) {
             let epoch = BrokerEpoch::new(1).unwrap();
             let (incarnation, fenced, in_controlled_shutdown) = (Uuid::ZERO, false, false);
-            let broker = Broker { id, epoch, incarnation, fenced, in_controlled_shutdown, advertised: None, internal: None, rack: None };
+            let broker = Broker {
+                id,
+                epoch,
+                served_epoch: None,
+                incarnation,
+                fenced,
+                in_controlled_shutdown,
+                advertised: None,
+                internal: None,
+                rack: None,
+            };
             image.apply(&Record::Broker(broker));
         }
         image

@@ -63,7 +63,12 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
     if node.quorum.applier.send(applier::Ask::Open(reply)).is_ok()
         && let Ok(opened) = opened.await
     {
-        opened?;
+        let short = opened?;
+        if !short.is_empty() {
+            register(node, &Registration { logs: Logs::Short(short), ..registration }).await;
+            // Where it cannot be written the next start says the same again.
+            node.checkpoint_marks().await;
+        }
     }
     loop {
         match report(node, life, Intent::Serve).await {

@@ -53,7 +53,7 @@ impl Sort for OfTransactions {
 
     fn load(log: &OwnLog, node: &Node) -> Option<(Transactions, Vec<Marking>)> {
         let mut transactions = Transactions::new(Arc::new(rules(&node.settings())));
-        log.replay(|batch| {
+        log.replay(node, |batch| {
             each_record(batch, |key, value| {
                 // One record that makes no sense must not take all transactions with it.
                 if let Ok(Some(record)) = decode(key, value) {

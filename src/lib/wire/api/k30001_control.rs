@@ -21,7 +21,10 @@ message! {
         advertised: Option<Address> => 0..; null 0..,
         internal: Option<Address> => 0..; null 0..,
         rack: Option<String> => 0..; null 0..,
+        short: Vec<ShortLog> => 0..; tag 0,
     }
+    /// A partition of which a node that is registered has lost committed records.
+    ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
     /// A host and a port.
     Address { host: String => 0.., port: u16 => 0.. }
     /// A node of that epoch is alive and has applied the metadata log up to there; it can lead, or is about to go, or stays after all.

@@ -211,16 +211,12 @@ fn would_lead(session: &Session, named: Option<&[TopicPartition]>, unclean: bool
         for partition in &topic.partitions {
             let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
             let alive = partition.replicas.iter().filter(|id| !partition.offline.contains(id));
-            let next = match unclean {
-                true => alive.copied().next().filter(|_| partition.leader.is_none()),
-                false => partition
-                    .replicas
-                    .first()
-                    .copied()
-                    .filter(|first| partition.in_sync.contains(first) && partition.leader != Some(*first)),
-            };
-            if let Some(next) = next.filter(|_| named.is_none_or(|named| named.contains(&tp))) {
-                let result = format!("{next} would lead");
+            let preferred =
+                partition.replicas.first().filter(|first| partition.in_sync.contains(first) && partition.leader != Some(**first));
+            // Which of those that are not in sync it is, the controller alone knows.
+            let next: Vec<_> = if unclean { alive.filter(|_| partition.leader.is_none()).collect() } else { Vec::from_iter(preferred) };
+            if !next.is_empty() && named.is_none_or(|named| named.contains(&tp)) {
+                let result = format!("{}{} would lead", if 1 < next.len() { "one of " } else { "" }, list_of(next));
                 let object = json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
                 report.add(vec![tp.topic.to_string(), tp.partition.to_string(), result], object);
             }

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::cluster::{
-    self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, Plan, PortChoice, Readiness, Up, Watch, numbered,
+    self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, Plan, PortChoice, Readiness, Status, Up, Watch,
+    numbered,
 };
 use klog::config::{self, ConfigError, Scope};
 use serde_json::json;
@@ -17,7 +18,7 @@ use super::{count, failure, interruptible_by, nodes, program, runtime, status, u
 use crate::cmd::topic::{text, texts};
 use crate::exit::{Failure, Silent};
 use crate::output::Talk;
-use crate::report::list_of;
+use crate::report::{count_of, list_of};
 
 /// Between two pictures of a cluster in the foreground.
 const SHOW_EVERY: Duration = Duration::from_secs(1);
@@ -39,6 +40,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         })?;
         tell(&up, began.elapsed(), talk)?;
         let state = up.cluster.state().clone();
+        if matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
+            tell_leaderless(&state, talk).await;
+        }
         // From here on others may change it: klog cluster kill, start and so on.
         drop(up);
         if detach { Ok(()) } else { stay(&plan.home, &state, ends, talk).await }
@@ -135,6 +139,16 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
         }
     }
     Ok(())
+}
+
+/// With all nodes there, nothing is left to wait for: those that had all records of such a partition have lost some.
+async fn tell_leaderless(state: &ClusterState, talk: Talk) {
+    if let Some(partitions) = Status::of(state).await.partitions.filter(|partitions| 0 < partitions.offline_count) {
+        talk.warn(format!(
+            "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
+            count_of(partitions.offline_count as u64, "partition")
+        ));
+    }
 }
 
 /// Shows what happens until a signal, then takes the cluster down.

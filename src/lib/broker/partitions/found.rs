@@ -1,0 +1,85 @@
+//! The data folder as a start finds it, held against the cluster's image and the last run's notes: what is too much there, and what is missing.
+//! Owns that only those folders are deleted which the cluster has deleted; must never open a log.
+
+use std::collections::BTreeSet;
+
+use crate::controller::ClusterImage;
+use crate::log::{FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
+use crate::types::{PartitionIndex, TopicId, TopicPartition};
+
+use super::super::notices::Notice;
+use super::notes::Noted;
+use super::{Partitions, PartitionsError};
+
+impl Partitions {
+    /// Takes away the folders that are not to be served: those of topics that are gone, or of an earlier life of a topic (KIP-516). Returns the
+    /// partitions whose folders are left, and those that were noted and have none at all.
+    pub(super) fn sort_out(&self, image: &ClusterImage, noted: &Noted) -> Result<Sorted, PartitionsError> {
+        self.remove_later(self.folder.leftovers()?);
+        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp)).cloned().collect();
+        let mut sorted = Sorted { here: BTreeSet::new(), missing };
+        for found in self.folder.partitions()? {
+            sorted.missing.remove(&found.tp);
+            let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+            if is_of_this_life && self.is_given(image, &found.tp) {
+                sorted.here.insert(found.tp);
+            } else if was_deleted(&found, image, noted) {
+                self.remove_later([Removal::of_partition(&found.folder)?]);
+            } else {
+                self.set_aside(&found.folder)?;
+            }
+        }
+        Ok(sorted)
+    }
+
+    fn is_given(&self, image: &ClusterImage, tp: &TopicPartition) -> bool {
+        let partition = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+        partition.is_some_and(|partition| partition.replicas.contains(&self.me))
+    }
+
+    /// Gives a folder a name that no partition has, and says so.
+    pub(super) fn set_aside(&self, folder: &std::path::Path) -> Result<(), LogError> {
+        self.notices.add(&Notice::SetAside { folder: set_stray_aside(folder)? });
+        Ok(())
+    }
+
+    /// Says which logs end before what was committed in them. Returns those of which no power cut explains that: the others have lost no more
+    /// than any replica may have.
+    pub(super) fn find_short(&self, image: &ClusterImage, noted: &Noted, sorted: &Sorted) -> Vec<(TopicId, PartitionIndex)> {
+        let (table, mut short) = (self.table(), Vec::new());
+        for (tp, committed) in &noted.marks {
+            let Some(topic) = image.topic(tp.topic.as_str()) else { continue };
+            let opened = table.topic_by_id(topic.id).and_then(|opened| opened.partition(tp.partition.get()));
+            let Some(end) = opened.and_then(|opened| opened.with_log(Log::end)).filter(|end| end < committed) else { continue };
+            let (folder, committed) = (self.folder.partition(tp), *committed);
+            let is_only_copy = topic.partition(tp.partition).is_some_and(|partition| partition.replicas.len() == 1);
+            self.notices.add(&if is_only_copy {
+                Notice::Lost { folder, end, committed }
+            } else {
+                Notice::Short { folder, end, committed }
+            });
+            if end < noted.whole_to(tp) || sorted.missing.contains(tp) {
+                short.push((topic.id, tp.partition));
+            }
+        }
+        short
+    }
+}
+
+/// What [`Partitions::sort_out`] leaves.
+pub(super) struct Sorted {
+    pub(super) here: BTreeSet<TopicPartition>,
+    pub(super) missing: BTreeSet<TopicPartition>,
+}
+
+/// Whether a folder that is not to be served was a partition here, which went while the node was away. Any other is somebody's copy, or the
+/// sign of an accident.
+fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted) -> bool {
+    // Nobody deletes anything while the only node is away.
+    if image.brokers().len() == 1 {
+        return false;
+    }
+    let has_other_name = found.topic_id.and_then(|id| image.topic_by_id(id)).is_some_and(|topic| topic.name != found.tp.topic);
+    // Only a clean stop has noted the newest partitions, too.
+    noted.marks.contains_key(&found.tp) || (noted.shutdown != Shutdown::Clean && !has_other_name)
+}
