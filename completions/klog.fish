@@ -694,7 +694,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l unclean -d 'Let a replica that is not in sync lead where no other lives: acknowledged records may be lost'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s y -l yes -d 'Do not ask'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Only show who would lead'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Only show who would lead, or could'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l no-headers -d 'Leave out the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s q -l quiet -d 'Write nothing but data and errors'

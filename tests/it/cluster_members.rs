@@ -260,3 +260,76 @@ fn a_node_comes_and_another_goes() {
     assert_eq!(place.nodes().len(), 3);
     place.cluster("down").good();
 }
+
+/// Node 4 of four is cut off, so that a move of `t` from 1 and 2 to 3 and 4 does not end before it is healed.
+fn with_a_move_held_up() -> Place {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "1:2"]).good();
+    place.cluster("isolate 4 --clients").good();
+    place
+}
+
+#[test]
+fn a_move_that_is_taken_back_is_no_success() {
+    let place = with_a_move_held_up();
+    let brokers = place.status()["brokers"].as_str().unwrap().split(',').next().unwrap().to_owned();
+    let mut moving = place.command(&["-b", &brokers, "topic", "replicas", "t", "--assign", "3:4", "-y"]);
+    let moving = moving.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([1, 2])).then_some(()));
+    place.klog(&["topic", "replicas", "t", "--cancel", "-y"]).good();
+    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["t-0 is not on 3,4"]);
+}
+
+#[test]
+fn old_and_new_replicas_are_not_counted_together() {
+    let place = with_a_move_held_up();
+    place.klog(&["topic", "replicas", "t", "--assign", "3:4", "-y", "--no-wait"]).good();
+    until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([1, 2])).then_some(()));
+    assert_eq!(place.ended("decommission 1 --dry-run --no-headers").good().stdout, "t\t0\t3,4\n");
+    let moved = place.klog(&["topic", "replicas", "t", "--on", "1,3", "-y", "--no-headers"]).good();
+    assert_eq!(moved.stdout, "t\t0\t1,2\t3,1\tmoved\n");
+}
+
+#[test]
+fn what_cannot_end_well_is_refused_at_once() {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
+    place.cluster("kill 4").good();
+    place.ended("decommission 4 --dry-run").bad(1, &["node 4, which has its records, is killed", "klog cluster start 4"]);
+    place.cluster("kill 2 3").good();
+    place.ended("add").bad(1, &["majority", "klog cluster start 2 3"]);
+}
+
+#[test]
+fn one_node_that_is_cut_off_stops_no_other() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    place.cluster("isolate 3").good();
+    assert!(!place.ended("restart 1").good().stderr.contains("too few"));
+}
+
+#[test]
+fn a_controller_that_goes_leaves_three_voters() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    (0..2).for_each(|_| drop(place.ended("add").good()));
+    let status = place.status();
+    let controller = status["nodes"].as_array().unwrap().iter().find(|node| node["role"] == "controller").unwrap();
+    place.ended(&format!("decommission {} -y", controller["id"])).good();
+    assert_eq!(roles(&place), ["controller", "observer", "voter", "voter"]);
+}
+
+#[test]
+fn who_adds_a_third_node_is_told_what_does_not_outlive_one() {
+    let place = Place::new();
+    let named = |words: &[&str]| Did::of(&place.command(words).env("KLOG_CLUSTER", "other").output().unwrap()).good();
+    named(&["cluster", "up", "-d", "-n", "1", "--port", "auto", "--set", "offsets.topic.num.partitions=1"]);
+    write(&place, "t", "a\n");
+    named(&["consume", "t", "-g", "g", "-e"]);
+    assert_eq!(named(&["cluster", "add"]).stderr, "");
+    assert!(named(&["cluster", "add"]).stderr.contains("klog topic replicas __consumer_offsets -r 3"));
+    named(&["topic", "replicas", "__consumer_offsets", "-r", "3", "-y"]);
+    assert_eq!(named(&["cluster", "add"]).stderr, "");
+}

@@ -12,7 +12,8 @@ use super::recover::log_of;
 use super::start::{Before, Undo};
 use super::{Cluster, ClusterError, ClusterState, NODES_MAX, NodeState, State, probe, start};
 use crate::client::{Client, ClientConfig, ClientError, ErrorCode, QuorumInfo, TopicInfo, Topics};
-use crate::types::{BrokerId, TopicPartition, Voting};
+use crate::types::limits::VOTERS_MIN;
+use crate::types::{BrokerId, TopicName, TopicPartition, Voting};
 
 /// Between two looks at replicas that move, or at a quorum that changes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -36,12 +37,23 @@ impl ClusterState {
         let quorum = timeout(SETTLED_WITHIN, client.admin().describe_quorum()).await;
         let quorum = quorum.map_err(|_| ClusterError::NoController { within: SETTLED_WITHIN })??;
         self.elects_without(id, &quorum)?;
-        let cluster = client.metadata(Topics::All).await?;
+        let (cluster, moving) = client.admin().after_reassignments().await?;
         // Brokers still speak of a node that died just now.
         let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id && self.runs(*other)).collect();
-        let moves = moves(cluster.topics.values(), id, &others)?;
-        moves.iter().try_for_each(|planned| self.can_be_had(planned))?;
+        let mut moves = moves(cluster.topics.values(), id, &others)?;
+        moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
+        moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
         Ok(moves)
+    }
+
+    /// The topics that brokers keep for themselves which do not outlive the death of a node, though there are nodes enough: they were made, or
+    /// moved, while there were fewer. None where nobody says it.
+    pub async fn narrow_topics(&self) -> Vec<TopicName> {
+        let asking = async { Client::connect(ClientConfig::new(&self.brokers())).await?.metadata(Topics::All).await };
+        let Ok(Ok(cluster)) = timeout(SETTLED_WITHIN, asking).await else { return Vec::new() };
+        let is_narrow = |topic: &&TopicInfo| topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN);
+        let internal = cluster.topics.values().filter(|topic| topic.internal && VOTERS_MIN <= self.nodes.len());
+        internal.filter(is_narrow).map(|topic| topic.name.clone()).collect()
     }
 
     fn runs(&self, id: BrokerId) -> bool {
@@ -69,8 +81,12 @@ impl ClusterState {
         }
     }
 
-    /// A partition has moved when all that are to have it are in sync, also those that had it before.
-    fn can_be_had(&self, (tp, replicas): &Move) -> Result<(), ClusterError> {
+    /// A partition has moved when all that are to have it are in sync, also those that had it before. They copy it from one that is.
+    fn can_be_had(&self, (tp, replicas): &Move, cluster: &crate::client::Cluster) -> Result<(), ClusterError> {
+        let in_sync = cluster.topics.get(&tp.topic).and_then(|topic| topic.partition(tp.partition)).map_or(&[][..], |now| &now.in_sync);
+        if let Some(last) = in_sync.first().filter(|_| !in_sync.iter().any(|id| self.runs(*id))) {
+            return Err(ClusterError::SourceDown { tp: tp.clone(), id: *last, is: self.node(*last)?.state() });
+        }
         match replicas.iter().find_map(|id| self.node(*id).ok().filter(|node| node.state() != State::Running)) {
             Some(node) => Err(ClusterError::ReplicaDown { tp: tp.clone(), id: node.id(), is: node.state() }),
             None => Ok(()),
@@ -79,8 +95,12 @@ impl ClusterState {
 }
 
 impl Cluster {
-    /// The number that the next node gets.
+    /// The number that the next node gets; an error where none could join.
     pub fn next_id(&self) -> Result<BrokerId, ClusterError> {
+        if !self.state.has_majority() {
+            let down = self.state.nodes.iter().filter(|node| node.voter && node.state() != State::Running);
+            return Err(ClusterError::TooFewVoters { down: down.map(NodeState::id).collect() });
+        }
         let last = self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
         let id = last.checked_add(1).and_then(BrokerId::new).filter(|_| self.state.nodes.len() < NODES_MAX);
         let has = || super::error::list(&self.state.ids());
@@ -151,7 +171,7 @@ impl Cluster {
             let held: BTreeSet<TopicPartition> = cluster.topics.values().flat_map(|topic| held_by(topic, id)).collect();
             let left: Vec<&Move> = moves.iter().filter(|(tp, _)| held.contains(tp)).collect();
             let Some((tp, _)) = left.first() else { return Ok(()) };
-            left.iter().try_for_each(|planned| self.state.can_be_had(planned))?;
+            left.iter().try_for_each(|planned| self.state.can_be_had(planned, &cluster))?;
             if left.len() < left_count {
                 (left_count, since) = (left.len(), Instant::now());
             }

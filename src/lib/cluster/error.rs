@@ -222,6 +222,22 @@ pub enum ClusterError {
         /// What it is.
         is: State,
     },
+    /// A partition has to move, and none of the nodes runs that have all of it.
+    #[error("{tp} cannot move: node {id}, which has its records, is {is}")]
+    SourceDown {
+        /// The partition.
+        tp: TopicPartition,
+        /// One of these nodes.
+        id: BrokerId,
+        /// What it is.
+        is: State,
+    },
+    /// Nobody could let a node in.
+    #[error("a node can join only while a majority of the voters runs, which it does not without node {}", list(down))]
+    TooFewVoters {
+        /// The voters that do not run.
+        down: Vec<BrokerId>,
+    },
     /// Replicas do not get to where they are to go.
     #[error("for {within:?} none of the {left_count} partitions that are left on node {id} was moved; {tp} is one")]
     NotMoved {

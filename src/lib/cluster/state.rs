@@ -259,9 +259,17 @@ impl ClusterState {
 
     /// Whether enough voters run to elect a controller.
     pub fn has_majority(&self) -> bool {
+        self.is_majority(|_| true)
+    }
+
+    /// Whether enough of those that run are not cut off from this node.
+    pub(super) fn reaches_majority(&self, id: BrokerId) -> bool {
+        self.is_majority(|voter| !self.cuts.contains(&(id.min(voter).get(), id.max(voter).get())))
+    }
+
+    fn is_majority(&self, counts: impl Fn(BrokerId) -> bool) -> bool {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        let (all, running) = voters.fold((0, 0), |(all, running), node| (all + 1, running + usize::from(node.state() == State::Running)));
-        all < 2 * running
+        voters.clone().count() < 2 * voters.filter(|node| node.state() == State::Running && counts(node.id())).count()
     }
 }
 

@@ -62,7 +62,7 @@ const UP: Verb = Verb {
         ("klog cluster up -f cluster.yaml", "as the file says, in the foreground"),
     ],
     flags: &[
-        plain("cluster", "NAME", "Its name [default: dev]"),
+        plain("cluster", "NAME", "Its name [default: that in KLOG_CLUSTER, else dev]"),
         one("nodes", "N", "How many nodes [default: those that there are, else 3]").short('n'),
         one("name", "NAME", "Its name"),
         one("data", "DIR", "Where the nodes' data folders are [default: $XDG_DATA_HOME/klog/clusters/NAME]").live(Live::Folders),
@@ -213,8 +213,8 @@ const HEAL: Verb = Verb {
 const ADD: Verb = Verb {
     name: "add",
     about: "Add a node to a running cluster",
-    more: "It follows the metadata, and votes where a voter has left before. Once there are three nodes all of them vote, so that any one may \
-           be lost. Partitions that are there stay where they are.",
+    more: "It follows the metadata, and votes where a voter has left before. Once there are three nodes all of them vote, so that the metadata \
+           outlive any one. Partitions that are there stay where they are: klog topic replicas gives them more.",
     examples: &[("klog cluster add", "one more node, on a port that is free")],
     flags: &[NAME, one("port", "PORT|auto", "Its port [default: auto]")],
     verbs: &[],

@@ -396,10 +396,16 @@ impl Term<'_> {
     async fn keep_members(&self) -> Members {
         let members = self.node.quorum.roles.members();
         let driver = &self.node.quorum.driver;
-        match change_of_members(&members, &self.node.image(), &self.leaving) {
+        let (me, image) = (self.node.id(), self.node.image());
+        let is_sent_away = self.leaving.contains(&me) && image.broker(me).is_none();
+        match change_of_members(&members, &image, &self.leaving) {
             None => (),
+            // The next leader would find an even number of voters, not know that one of them goes, and take in yet another.
+            Some(Change::AddVoter(_)) if is_sent_away && limits::VOTERS_MIN <= members.voters.len() => {
+                let _ = driver.give(DriverAsk::HandOver);
+            }
             // A leader does not strike itself off: the next one does, once it is told who is to go.
-            Some(Change::Remove(me)) if me == self.node.id() => drop(driver.give(DriverAsk::HandOver)),
+            Some(Change::Remove(id)) if id == me => drop(driver.give(DriverAsk::HandOver)),
             // One at a time; what does not go through now is tried again.
             Some(change) => drop(driver.ask(|reply| DriverAsk::Change(change, reply)).await),
         }

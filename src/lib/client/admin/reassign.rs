@@ -1,8 +1,10 @@
 //! Replicas that move between brokers (KIP-455): start, show, take back.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{Admin, ClientError, Each, by_topic, is_moved};
+use crate::client::{Cluster, Topics};
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, RequestPartition as MovePartition, RequestTopic as MoveTopic,
@@ -23,7 +25,36 @@ pub struct Reassignment {
     pub removing: Vec<BrokerId>,
 }
 
+impl Reassignment {
+    /// Those that had it before.
+    pub fn origin(&self) -> Vec<BrokerId> {
+        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
+    }
+
+    /// Those that are to have it.
+    pub fn target(&self) -> Vec<BrokerId> {
+        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+    }
+}
+
 impl Admin {
+    /// All topics as they will be when what is moving has moved, and these moves. Meanwhile brokers name the old and the new replicas together,
+    /// which is no number to plan by. Who may not ask for moves is told of none.
+    pub async fn after_reassignments(&self) -> Result<(Cluster, Vec<Reassignment>), ClientError> {
+        let moving = match self.list_reassignments(None).await {
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Vec::new(),
+            moving => moving?,
+        };
+        let mut cluster = Arc::unwrap_or_clone(self.client.metadata(Topics::All).await?);
+        for moving in &moving {
+            let mut partitions = cluster.topics.get_mut(&moving.tp.topic).into_iter().flat_map(|topic| &mut topic.partitions);
+            if let Some(partition) = partitions.find(|partition| partition.index == moving.tp.partition) {
+                partition.replicas = moving.target();
+            }
+        }
+        Ok((cluster, moving))
+    }
+
     /// Gives each partition these brokers, the preferred leader first; `None` takes a move back that is under way. The answer comes
     /// when the move has begun: [`Admin::list_reassignments`] shows when it has ended.
     pub async fn reassign(&self, moves: &[(TopicPartition, Option<Vec<BrokerId>>)]) -> Result<Each<TopicPartition, ()>, ClientError> {

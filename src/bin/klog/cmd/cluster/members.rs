@@ -30,6 +30,10 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
             return Err(error);
         }
+        let narrow = async { Ok(cluster.state().narrow_topics().await) };
+        for topic in interruptible_by(&mut ends, talk, "looking at the topics", narrow).await? {
+            talk.warn(format!("{topic} has too few replicas to outlive a node: klog topic replicas {topic} -r 3 gives it more"));
+        }
         Ok((id, cluster.state().node(id).map_err(failure)?.address()))
     });
     let (id, address) = added.map_err(|error| unless_kept(error, &home, "up -d"))?;

@@ -179,12 +179,14 @@ pub fn failure(error: ClusterError) -> Failure {
             failed("too_few_nodes").hint(format!("klog cluster add adds a node, klog topic delete {} removes the topic", tp.topic))
         }
         ClusterError::NoTopics { .. } => failed("topics_not_made"),
-        ClusterError::ReplicaDown { id, is, .. } => failed("replica_down").hint(way_back(id, is).unwrap_or_default()),
+        ClusterError::ReplicaDown { id, is, .. } | ClusterError::SourceDown { id, is, .. } => {
+            failed("replica_down").hint(way_back(id, is).unwrap_or_default())
+        }
         ClusterError::NotMoved { id, .. } => {
             failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
         }
         ClusterError::NoController { .. } => failed("no_controller").hint(NO_CONTROLLER),
-        ClusterError::NoMajority { down, .. } => {
+        ClusterError::NoMajority { down, .. } | ClusterError::TooFewVoters { down } => {
             failed("no_majority").hint(format!("klog cluster start {} first", list_of(down).replace(',', " ")))
         }
         ClusterError::NotLetGo { id, .. } => {

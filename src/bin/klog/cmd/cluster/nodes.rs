@@ -146,12 +146,13 @@ pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// Warns of a cluster that takes no records though nodes were started.
+/// Warns of a cluster that is not whole though nodes were started.
 pub fn tell(readiness: Readiness, talk: Talk) {
     match readiness {
         Readiness::TakesRecords => (),
+        Readiness::Hindered => talk.warn("some nodes are cut off from each other: replicas stay out of sync until klog cluster heal"),
         Readiness::NotAwaited => {
-            talk.warn("too few of the nodes run or reach each other: no records are taken until more are started, or klog cluster heal");
+            talk.warn("too few of the nodes run or reach each other: those that were started take no records until more are, or klog cluster heal");
         }
     }
 }

@@ -62,7 +62,9 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         Some(file) => Description::read(Path::new(file)).map_err(failure)?,
         None => Description::default(),
     };
-    let name = super::name(matches)?.map(str::to_owned).or(described.name).unwrap_or_else(|| DEFAULT_NAME.to_owned());
+    // A path is the throw-away cluster of a `run` around this, which is up already.
+    let meant = std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty() && !name.contains('/'));
+    let name = super::name(matches)?.map(str::to_owned).or(described.name).or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned());
     let home = Home::named(&name).map_err(failure)?;
     let unset = unset(matches, &home)?;
     // Flags count more than a file, also where they take something away.
@@ -106,7 +108,7 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
         Came::Started { ids, readiness } => {
             let acknowledged = match readiness {
                 Readiness::TakesRecords => format!(", a record acknowledged by each after {} ms", took.as_millis()),
-                Readiness::NotAwaited => String::new(),
+                Readiness::Hindered | Readiness::NotAwaited => String::new(),
             };
             talk.note(format!("cluster '{name}': node {} started{acknowledged}", list_of(ids)));
             nodes::tell(*readiness, talk);

@@ -20,6 +20,8 @@ use plan::{Place, Places, Present};
 
 /// How long a move is waited for where nothing else is said.
 const WAIT_MAX: Duration = Duration::from_secs(300);
+/// How long brokers may take to hear of its end.
+const KNOWN_WITHIN: Duration = Duration::from_secs(5);
 /// How often it is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -64,10 +66,16 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Wish::Show => show(&session, &tps, &mut report)?,
         Wish::Cancel => cancel(&session, &tps, matches, talk, &mut report)?,
         Wish::Exactly(_) | Wish::Spread { .. } => {
-            let cluster = session.wait(session.client.metadata(Topics::All))?;
+            let (cluster, moving) = session.wait(session.client.admin().after_reassignments())?;
             let mut moves = Vec::new();
-            for topic in &topics {
-                moves.extend(moves_of(&cluster, topic, &wish, &wanted)?);
+            for topic in topics.iter().map(|topic| cluster.topics.get(&topic.name).unwrap_or(topic)) {
+                for each in moves_of(&cluster, topic, &wish, &wanted)? {
+                    match moving.iter().find(|moving| moving.tp == each.tp) {
+                        Some(moving) => moves.push(Move { from: moving.origin(), ..each }),
+                        None if each.from == each.to => add(&mut report, &each, "as it is"),
+                        None => moves.push(each),
+                    }
+                }
             }
             do_moves(&session, &moves, matches, talk, wait, &mut report)?;
         }
@@ -165,9 +173,7 @@ fn spread(
 
 fn show(session: &Session, tps: &[TopicPartition], report: &mut Report) -> anyhow::Result<()> {
     for moving in session.wait(session.client.admin().list_reassignments(Some(tps)))? {
-        let left: Vec<BrokerId> = moving.replicas.iter().copied().filter(|id| !moving.removing.contains(id)).collect();
-        let old: Vec<BrokerId> = moving.replicas.iter().copied().filter(|id| !moving.adding.contains(id)).collect();
-        add(report, &Move { tp: moving.tp.clone(), from: old, to: left }, "moving");
+        add(report, &Move { tp: moving.tp.clone(), from: moving.origin(), to: moving.target() }, "moving");
     }
     Ok(())
 }
@@ -175,10 +181,7 @@ fn show(session: &Session, tps: &[TopicPartition], report: &mut Report) -> anyho
 fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk: Talk, report: &mut Report) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let moving = session.wait(admin.list_reassignments(Some(tps)))?;
-    let back = |moving: &Reassignment| {
-        let old: Vec<BrokerId> = moving.replicas.iter().copied().filter(|id| !moving.adding.contains(id)).collect();
-        Move { tp: moving.tp.clone(), from: moving.replicas.clone(), to: old }
-    };
+    let back = |moving: &Reassignment| Move { tp: moving.tp.clone(), from: moving.replicas.clone(), to: moving.origin() };
     let moves: Vec<Move> = moving.iter().map(back).collect();
     if moves.is_empty() {
         talk.note("nothing is moving");
@@ -207,8 +210,6 @@ fn do_moves(
     wait: Duration,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let (moves, same): (Vec<Move>, Vec<Move>) = moves.iter().cloned().partition(|each| each.from != each.to);
-    same.iter().for_each(|each| add(report, each, "as it is"));
     if matches.get_flag("dry-run") {
         moves.iter().for_each(|each| add(report, each, "would move"));
         return Ok(());
@@ -217,16 +218,43 @@ fn do_moves(
         return Ok(());
     }
     session.confirm(talk, &format!("Move the replicas of {}?", count_of(moves.len() as u64, "partition")), matches.get_flag("yes"))?;
-    let started = start(session, &moves, report)?;
-    let left = if matches.get_flag("no-wait") { Vec::new() } else { wait_for(session, &started, talk, wait)? };
+    let started = start(session, moves, report)?;
+    if matches.get_flag("no-wait") {
+        started.iter().for_each(|each| add(report, each, "moving"));
+        return Ok(());
+    }
+    let left = wait_for(session, &started, talk, wait)?;
+    let left_of = |each: &Move| left.iter().find(|moving| moving.tp == each.tp);
+    let astray = astray(session, started.iter().filter(|each| left_of(each).is_none()).collect())?;
     for each in &started {
-        match left.iter().find(|moving| moving.tp == each.tp) {
+        match left_of(each) {
             Some(moving) => report.fail(object(each), not_done(moving, wait)),
-            None if matches.get_flag("no-wait") => add(report, each, "moving"),
+            None if astray.contains(&each) => {
+                let text = format!(
+                    "{} is not on {}: somebody took the move back, began another, or deleted the topic",
+                    each.tp,
+                    list_of(&each.to)
+                );
+                report.fail(object(each), Failure::failed("not_moved", text).hint("klog topic describe shows where it is"));
+            }
             None => add(report, each, "moved"),
         }
     }
     Ok(())
+}
+
+/// Those of the moves that are over, and have not brought their partitions where they were to.
+fn astray<'a>(session: &Session, mut over: Vec<&'a Move>) -> Result<Vec<&'a Move>, ClientError> {
+    let began = Instant::now();
+    loop {
+        let cluster = session.wait(session.client.metadata(Topics::All))?;
+        let now = |tp: &TopicPartition| cluster.topics.get(&tp.topic)?.partition(tp.partition);
+        over.retain(|each| now(&each.tp).is_none_or(|now| now.replicas != each.to));
+        if over.is_empty() || KNOWN_WITHIN <= began.elapsed() {
+            return Ok(over);
+        }
+        session.wait(async { tokio::time::sleep(LOOK_EVERY).await });
+    }
 }
 
 /// Begins moves; those that the cluster refuses are told. Gives those that began.
