@@ -429,3 +429,21 @@ fn a_mirror_that_follows_ends_when_it_is_told_to() {
     assert_eq!(serde_json::from_slice::<serde_json::Value>(&again).unwrap()["records"], 0);
     check(&to, &["consume", "t", "-p", "0", "-e"], &lines(1..=20));
 }
+
+#[test]
+fn what_would_not_be_done_is_told() {
+    let node = Node::start();
+    read_three(&node);
+    ok(&node, &["topic", "create", "other"], b"");
+    let check = |words: &str, code: i32, said: &str| {
+        let output = klog(&node, &format!("group {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
+        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
+    };
+    check("reset g --to +2 -t t -t other", 0, "no position to go by: other-0");
+    check("reset g --to +2 -t other", 1, "--to earliest");
+    check("delete nobody", 1, "there is no group 'nobody'");
+    let (_member, mut stdout) = start(&node, &["consume", "t", "-g", "g"]);
+    stdout.read_line(&mut String::new()).unwrap();
+    check("delete g", 1, "NON_EMPTY_GROUP");
+    check("forget g t", 1, "GROUP_SUBSCRIBED_TO_TOPIC");
+}

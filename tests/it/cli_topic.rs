@@ -297,3 +297,26 @@ fn a_copy_is_packed_as_its_source() {
         assert_eq!(BatchView::first(&stored).unwrap().header().attributes.compression(), Ok(codec));
     }
 }
+
+#[test]
+fn what_a_file_says_is_the_topics_own() {
+    let (node, folder) = (Node::start(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("topics.yaml");
+    ok(&node, &["topic", "create", "t"], b"");
+    let text = "topics:\n  t:\n    configs: {retention.ms: 604800000, cleanup.policy: 'compact, delete'}\n";
+    assert!(apply(&node, &file, text, &[]).1.contains("set retention.ms"), "it is the default, which may change");
+    assert!(apply(&node, &file, text, &[]).2.contains("everything is as"));
+    let (code, _, stderr) = apply(&node, &file, "topics:\n  renamed: {replicas: 9}\n", &["--prune", "-y"]);
+    assert!(code == Some(1) && stderr.contains("topic 't' stays"), "{stderr}");
+    check(&node, &["topic", "list", "--names", "--no-headers"], "t\n");
+}
+
+#[test]
+fn a_dry_run_promises_nothing_that_cannot_be() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "big", "-c", "cleanup.policy=compact"], b"");
+    for (words, code, said) in [("trim big -o end", 1, "cleanup.policy=compact"), ("delete -r b)|(z", 2, "not a regular expression")] {
+        let output = klog(&node, &format!("topic {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
+        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
+    }
+}

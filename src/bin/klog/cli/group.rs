@@ -35,7 +35,8 @@ const LIST: Verb = Verb {
 const DESCRIBE: Verb = Verb {
     name: "describe",
     about: "Show members, assignments, committed offsets and lag",
-    more: "Lag counts the records that a reader of committed transactions has still to come. It is - where that is not known.",
+    more: "Lag counts the offsets up to where a reader of committed transactions can read now: also those of markers, of aborted records and \
+           of what compaction took. It is - where that is not known.",
     examples: &[("klog group describe billing --watch", "the lag, while it changes")],
     flags: &[GROUPS.required(), REGEX, switch("watch", "Show it again every two seconds")],
     verbs: &[],

@@ -1,7 +1,7 @@
 //! `klog group delete`, `forget` and `kick`.
 
 use clap::ArgMatches;
-use klog::client::GroupMember;
+use klog::client::{ClientError, ErrorCode, GroupMember};
 use klog::types::TopicPartition;
 use serde_json::json;
 
@@ -18,8 +18,16 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (groups, missing) = find(&session, matches)?;
     let mut report = Report::new(talk, "groups", &["group", "result"]);
     if matches.get_flag("dry-run") {
-        for group in &groups {
-            report.add(vec![group.clone(), "would be deleted".into()], json!({ "group": group, "deleted": false }));
+        for (group, info) in session.wait(session.client.admin().describe_groups(&groups))? {
+            let object = json!({ "group": group });
+            match info {
+                Ok(info) if info.state == DEAD => report.fail(object, unknown(&group)),
+                Ok(info) if !info.members.is_empty() => {
+                    report.fail(object, ClientError::broker(format!("group '{group}'"), ErrorCode::NonEmptyGroup, None))
+                }
+                Ok(_) => report.add(vec![group.clone(), "would be deleted".into()], json!({ "group": group, "deleted": false })),
+                Err(error) => report.fail(object, error),
+            }
         }
     } else if !groups.is_empty() {
         session.confirm(talk, &format!("Delete {} with all that was committed?", groups.join(", ")), matches.get_flag("yes"))?;
@@ -52,7 +60,17 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         report.fail(json!({ "group": group, "topic": topic }), failure);
     }
     if matches.get_flag("dry-run") {
-        tps.iter().for_each(|tp| report.add(row(tp, "would be forgotten"), object(tp)));
+        let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;
+        let members: Vec<GroupMember> = described.into_iter().filter_map(|(_, info)| info.ok()).flat_map(|info| info.members).collect();
+        for tp in &tps {
+            let reads = |member: &GroupMember| {
+                member.topics.iter().any(|topic| topic == tp.topic.as_str()) || member.assigned.iter().any(|has| has.topic == tp.topic)
+            };
+            match members.iter().any(reads) {
+                true => report.fail(object(tp), ClientError::broker(tp.to_string(), ErrorCode::GroupSubscribedToTopic, None)),
+                false => report.add(row(tp, "would be forgotten"), object(tp)),
+            }
+        }
     } else if !tps.is_empty() {
         session.confirm(
             talk,

@@ -12,7 +12,7 @@ use crate::cmd::place::{self, Ends};
 use crate::cmd::topic::{now_ms, parse_partitions, text, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::report::{Report, count_of, or_dash};
+use crate::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;
 use crate::text::offsets::{Edge, parse_edge};
 
@@ -45,11 +45,19 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(match &target {
             Target::Group(other) => nothing(format!("group '{other}' has committed nothing{of_topics} that '{group}' could go by")),
             Target::File(path) => nothing(format!("{path} names no position of group '{group}'{of_topics}")),
+            Target::Current | Target::Shift(_) if !of_topics.is_empty() => {
+                nothing(format!("group '{group}' has committed nothing{of_topics} that could be moved"))
+                    .hint("--to earliest, latest, N or @TIME")
+            }
             Target::Edge(_) | Target::Current | Target::Shift(_) => {
                 nothing(format!("group '{group}' has committed nothing that could be moved")).hint("-t TOPIC names what it shall read")
             }
         }
         .into());
+    }
+    let left_out: Vec<&TopicPartition> = scope.iter().flatten().filter(|tp| !plan.contains_key(tp)).collect();
+    if !left_out.is_empty() {
+        talk.warn(format!("left out, for there is no position to go by: {}", list_of(left_out)));
     }
     let dry = matches.get_flag("dry-run");
     let from = |tp: &TopicPartition| committed.get(tp).map(|committed| committed.offset);

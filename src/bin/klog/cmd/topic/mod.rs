@@ -149,7 +149,8 @@ fn find_by(session: &Session, patterns: &[(String, Regex)], internal: bool) -> a
 
 /// Regular expressions that a whole name has to match.
 pub fn patterns(texts: &[&str]) -> Result<Vec<(String, Regex)>, Failure> {
-    let compile = |text: &&str| match Regex::new(&format!("^(?:{text})$")) {
+    // `a)|(b` makes sense only between our brackets.
+    let compile = |text: &&str| match Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$"))) {
         Ok(regex) => Ok(((*text).to_owned(), regex)),
         Err(error) => Err(Failure::usage(format!("'{text}' is not a regular expression: {error}"))),
     };

@@ -1,6 +1,7 @@
 //! `klog topic trim`.
 
 use clap::ArgMatches;
+use klog::client::ConfigResource;
 use klog::types::{Offset, TopicPartition};
 use serde_json::json;
 
@@ -19,8 +20,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Failure::usage("a topic has no stored position").into());
     }
     let session = Session::open(matches, talk)?;
-    let tps =
-        place::partitions_of(&session, text(matches, "topic").unwrap_or_default(), super::partitions(matches, "partitions")?.as_ref())?;
+    let topic = text(matches, "topic").unwrap_or_default();
+    let tps = place::partitions_of(&session, topic, super::partitions(matches, "partitions")?.as_ref())?;
+    refuse_compacted(&session, topic)?;
     let mut ends = Ends::read(&session, &tps)?;
     let mut targets = place::resolve(&session, edge, &ends)?;
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "start", "deleted"]);
@@ -60,6 +62,18 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// Brokers refuse that too, but do not say why, nor in a dry run. Where the settings cannot be read it is left to them.
+fn refuse_compacted(session: &Session, topic: &str) -> Result<(), Failure> {
+    let described = session.wait(session.client.admin().describe_configs(&[ConfigResource::topic(topic)], false));
+    let mut entries = described.into_iter().flatten().filter_map(|(_, entries)| entries.ok()).flatten();
+    if !entries.any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")) {
+        return Ok(());
+    }
+    let failure =
+        Failure::failed("POLICY_VIOLATION", format!("topic '{topic}' keeps the last record of each key (cleanup.policy=compact)"));
+    Err(failure.hint(format!("klog topic config set {topic} cleanup.policy=compact,delete allows it, and lets retention delete too")))
 }
 
 fn add(report: &mut Report, tp: &TopicPartition, start: Offset, deleted: i64) {

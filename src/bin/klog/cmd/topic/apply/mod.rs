@@ -4,6 +4,7 @@ mod file;
 
 use std::collections::BTreeMap;
 use std::io::Read;
+use std::sync::Arc;
 
 use anyhow::Context;
 use clap::ArgMatches;
@@ -61,7 +62,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let prune = matches.get_flag("prune");
     let dry = matches.get_flag("dry-run");
     let session = Session::open(matches, talk)?;
-    let cluster = session.wait(session.client.metadata(Topics::All))?;
+    let cluster = match declared.topics.values().any(|topic| topic.replicas.is_some()) {
+        true => Arc::new(session.wait(session.client.admin().after_reassignments())?.0),
+        false => session.wait(session.client.metadata(Topics::All))?,
+    };
     let configs = configs(&session, &cluster, &declared)?;
     let steps = plan(&declared, &cluster, &configs, prune);
     if steps.is_empty() {
@@ -71,9 +75,21 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if !dry {
         confirm(&session, &steps, matches, talk)?;
     }
+    let mut has_failed = false;
     // The steps of a topic's settings go in one request: all of them or none.
     for group in by_request(steps) {
+        // It may be the one that a topic was to take the place of which could not be made.
+        if let [step @ Step::Delete { topic }] = &group[..]
+            && has_failed
+        {
+            report.fail(step.object(), Failure::failed("not_deleted", format!("topic '{topic}' stays, for not all else could be done")));
+            continue;
+        }
         let outcome = perform(&session, &group, dry, &mut report);
+        has_failed |= group.iter().any(|step| match step {
+            Step::Delete { .. } => false,
+            step => outcome.is_err() || matches!(step, Step::Impossible { .. }),
+        });
         for step in &group {
             match (&outcome, step) {
                 (_, Step::Impossible { topic, why }) => {
@@ -108,7 +124,7 @@ fn configs(session: &Session, cluster: &Cluster, declared: &TopicsFile) -> anyho
     Ok(configs)
 }
 
-/// What differs, in the order in which it is done: nothing is deleted before everything else was tried.
+/// What differs, in the order in which it is done: nothing is deleted before everything else was done.
 fn plan(declared: &TopicsFile, cluster: &Cluster, configs: &BTreeMap<String, Vec<ConfigEntry>>, prune: bool) -> Vec<Step> {
     let mut steps = Vec::new();
     for (name, wanted) in &declared.topics {
@@ -167,7 +183,9 @@ fn config_steps(topic: &TopicName, wanted: &Declared, entries: &[ConfigEntry], p
     for (name, value) in &wanted.configs {
         let entry = entries.iter().find(|entry| entry.name == *name);
         let now = entry.and_then(|entry| entry.value.clone());
-        if now.as_ref() != Some(&value.0) {
+        // What a topic only inherits changes with the brokers' settings. They leave out the blanks in a list.
+        let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
+        if !is_own || !now.as_ref().is_some_and(|now| now.split(',').map(str::trim).eq(value.0.split(',').map(str::trim))) {
             steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.0.clone() });
         }
     }
@@ -238,7 +256,7 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
         }
         Step::Replicas { topic, to, .. } if !dry => {
             // Planned anew: partitions that were added a step before are to have them too.
-            let cluster = session.wait(session.client.metadata(Topics::All))?;
+            let (cluster, _) = session.wait(admin.after_reassignments())?;
             let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
             let moves: Vec<Move> = replicas::moves_to(&cluster, now, *to)?.into_iter().filter(|each| each.from != each.to).collect();
             replicas::start(session, &moves, report)?;
