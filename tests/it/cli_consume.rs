@@ -459,3 +459,24 @@ fn the_time_that_a_reader_takes_is_no_silence() {
     ok(&node, &["produce", "t"], b"last\n");
     reading.expect("last\n");
 }
+
+/// Each window ended in a fetch that waited at the log's end, and the next one behind it.
+#[test]
+fn looking_back_for_the_last_records_waits_for_no_new_ones() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], lines(1..=100).as_bytes());
+    let waits = ["-X", "fetch.max.wait.ms=25000", "--timeout", "20s"];
+    check(&node, &[&["consume", "t", "--tail", "1", "-e", "--grep", "v:^1$"][..], &waits].concat(), "1\n");
+}
+
+#[test]
+fn a_range_that_is_not_there_yet_has_nothing_from_before_it() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["produce", "t", "-p", "0"], lines(0..=2).as_bytes());
+    ok(&node, &["produce", "t", "-p", "1"], lines(0..=7).as_bytes());
+    let mut reader = Following::start(&node, &["t", "-o", "7:8"]);
+    reader.expect("7");
+    ok(&node, &["produce", "t", "-p", "0"], lines(3..=9).as_bytes());
+    assert_eq!(reader.ended().1, "7\n");
+}

@@ -274,3 +274,16 @@ fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b"");
     until_committed(&node, "b", &lines(1..=3));
 }
+
+#[test]
+fn an_offset_behind_an_open_transaction_is_where_reading_begins() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let (child, stdin) = writer(&node, "t", "open");
+    ok(&node, &["produce", "t"], b"c\nd\n");
+    check(&node, &["consume", "t", "-g", "g", "-o", "3", "-e"], "");
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+    until_committed(&node, "t", "a\nb\nc\nd\n");
+    check(&node, &["consume", "t", "-g", "g", "-e"], "d\n");
+}

@@ -9,7 +9,8 @@ pub const VERB: Verb = Verb {
     more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: \
            N:M, :end, @T1:T2. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
            duration back such as -1h. In a group, a position counts where the group has committed nothing yet. A position beyond the \
-           end is the end. Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
+           end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
+           marker of a transaction; where timestamps do not rise, it and --tail are not exact. Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
            A group's commits follow what was handed to stdout, once a second (-X auto.commit.interval.ms, \
            -X enable.auto.commit=false for none). When stdout is a pipe, the first records are handed over one by \
            one, so that `| head -2` commits two.\n\n\

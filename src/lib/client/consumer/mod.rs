@@ -226,6 +226,14 @@ impl Consumer {
         }
     }
 
+    /// Asks for nothing of a partition from `end` on, until it is assigned again: a fetch at the log's end waits, and all of that broker with it.
+    /// Records from there on may still come, with those before.
+    pub fn read_up_to(&mut self, tp: &TopicPartition, end: Offset) {
+        if let Some(reading) = self.board.state().partitions.get_mut(tp) {
+            reading.up_to = Some(end);
+        }
+    }
+
     /// Reads a paused partition again.
     pub fn resume(&mut self, tp: &TopicPartition) {
         if let Some(reading) = self.board.state().partitions.get_mut(tp) {

@@ -169,6 +169,9 @@ impl Reader {
                 continue;
             }
             let Some(offset) = reading.ahead.filter(|_| !reading.paused && !reading.failed && reading.sought.is_none()) else { continue };
+            if reading.up_to.is_some_and(|end| end <= offset) {
+                continue;
+            }
             let topic = cluster.topics.get(&tp.topic);
             let Some(partition) = topic.and_then(|topic| topic.partition(tp.partition)) else {
                 self.refresh_wanted = true;

@@ -83,6 +83,8 @@ pub(super) struct Reading {
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
+    /// Nothing is asked for from here on.
+    pub(super) up_to: Option<Offset>,
     pub(super) failed: bool,
     pub(super) not_before: Option<Instant>,
     pub(super) missing_since: Option<Instant>,
@@ -280,6 +282,7 @@ impl State {
             last_epoch: None,
             end,
             paused,
+            up_to: None,
             failed: false,
             not_before: None,
             missing_since: None,

@@ -63,9 +63,10 @@ impl Plan {
         // Where there is no partition up to an end, a group has nothing to give that would be read.
         let known = !in_group || (tps.is_empty() && options.range.to.is_some());
         let mut plan = Plan { known, in_group, otherwise: Some(otherwise(from)), unplaced, ..Plan::default() };
+        let written = ends.as_ref().map(|ends| written_behind(session, from, ends)).transpose()?.unwrap_or_default();
         for tp in &tps {
             let resolved = || {
-                let (start, end) = ends.as_ref()?.of(tp)?;
+                let (start, end) = written.of(tp).or(ends.as_ref()?.of(tp))?;
                 inside(from, start, end).map(Position::At)
             };
             let position = match from {
@@ -212,6 +213,13 @@ impl Plan {
     pub fn is_done(&self) -> bool {
         self.known && self.open.is_empty() && (self.to.is_some() || !self.in_group)
     }
+}
+
+/// The ends of the partitions in which an offset lies beyond what can be read now. It may be there all the same, behind a transaction that is open.
+fn written_behind(session: &Session, from: Edge, ends: &Ends) -> Result<Ends, ClientError> {
+    let is_beyond = |tp: &&TopicPartition| ends.of(tp).is_some_and(|(start, end)| Some(end) < place::within(from, start, end));
+    let beyond: Vec<TopicPartition> = ends.partitions().filter(is_beyond).cloned().collect();
+    if beyond.is_empty() { Ok(Ends::default()) } else { Ends::read(session, &beyond) }
 }
 
 /// An offset that the partition has, or its end. Others would be read from wherever `auto.offset.reset` says.

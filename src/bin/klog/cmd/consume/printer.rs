@@ -7,6 +7,7 @@ use super::options::{Look, Options};
 use crate::text::grep::Grep;
 use crate::text::internal::Readable;
 use crate::text::jsonl::{self, Embed};
+use crate::text::offsets::Edge;
 use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
 /// Writes records as the flags say.
@@ -15,19 +16,26 @@ pub struct Printer<'a> {
     grep: &'a [Grep],
     /// What brokers keep for themselves is shown as it is stored.
     raw: bool,
+    /// Where a range of offsets begins. Reading begins before, in a partition that does not reach so far yet.
+    first: u64,
     /// How many were written.
     pub printed: u64,
 }
 
 impl<'a> Printer<'a> {
     pub fn new(options: &'a Options) -> Printer<'a> {
-        Printer { look: &options.look, grep: &options.grep, raw: options.raw, printed: 0 }
+        let first = match (options.range.from, options.range.to, &options.group) {
+            (Some(Edge::At(first)), Some(_), None) => first,
+            _ => 0,
+        };
+        Printer { look: &options.look, grep: &options.grep, raw: options.raw, first, printed: 0 }
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended.
     #[inline]
     pub fn print(&mut self, out: &mut Vec<u8>, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
         match self.look {
+            _ if record.offset.get().unsigned_abs() < self.first => false,
             Look::Plain { key, end, null } if self.grep.is_empty() && !self.is_readable(from.tp(), record.batch.control) => {
                 plain(out, record.key, record.value, key.as_deref(), end, null);
                 self.printed += 1;
@@ -39,7 +47,8 @@ impl<'a> Printer<'a> {
 
     /// Whether no condition leaves the record out.
     pub fn keeps(&mut self, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        self.grep.is_empty() || self.see(from, record, |printer, row| printer.shown(row, |printer, row, _| printer.fits(row)))
+        let fits = |printer: &mut Printer<'_>, row: &Row<'_>| printer.shown(row, |printer, row, _| printer.fits(row));
+        self.first <= record.offset.get().unsigned_abs() && (self.grep.is_empty() || self.see(from, record, fits))
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended.

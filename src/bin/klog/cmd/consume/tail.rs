@@ -126,6 +126,7 @@ impl Reading<'_> {
             let mut open: BTreeMap<TopicPartition, Offset> =
                 asked.iter().filter_map(|(tp, _)| Some((tp.clone(), windows.partitions.get(tp)?.start))).collect();
             self.assign(&asked).await?;
+            open.iter().for_each(|(tp, end)| self.consumer.read_up_to(tp, *end));
             let mut last_news = Instant::now();
             while !open.is_empty() {
                 let event = tokio::select! {
