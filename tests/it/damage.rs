@@ -278,10 +278,53 @@ fn a_replica_that_has_lost_records_takes_none_from_the_others() {
 
 #[test]
 fn an_old_copy_of_a_node_does_not_lead() {
-    let place =
-        after_accident_of_last_leader(1, |folder, copy| fs::remove_dir_all(folder).and_then(|()| fs::rename(copy, folder)).unwrap());
+    let place = after_accident_of_last_leader(1, |folder, copy| {
+        // The metadata stay: with node 2, which stopped first, old ones could outvote node 3.
+        fs::remove_dir_all(copy.join("klog-quorum"))
+            .and_then(|()| fs::rename(folder.join("klog-quorum"), copy.join("klog-quorum")))
+            .unwrap();
+        fs::remove_dir_all(folder).and_then(|()| fs::rename(copy, folder)).unwrap();
+    });
     let up = place.cluster("up -d").good();
     assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
     place.cluster("elect --unclean -y").good();
     assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+}
+
+#[test]
+fn verify_finds_indexes_that_leave_something_out() {
+    let data = with_transactions();
+    fs::remove_file(data.file(0, "txnindex")).unwrap();
+    data.fails("log verify", "lacks the transaction from offset 2 that was aborted at 3");
+    data.repair();
+    keys_are(&data.start(&[]), "0", "ac");
+    let data = Data::of_segments();
+    fs::write(data.file(0, "timeindex"), [0; 24]).unwrap();
+    data.fails("log verify", "does not end with the largest timestamp");
+    data.repair();
+}
+
+#[test]
+fn a_damaged_marker_takes_only_what_was_aborted_along() {
+    let data = with_transactions();
+    let batches = String::from_utf8(data.run("log dump --json").stdout).unwrap();
+    let mut batches = batches.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let marker = batches.find(|batch| batch["topic"] == "t" && batch["first"] == 3).unwrap();
+    write_at(&data.file(0, "log"), marker["position"].as_u64().unwrap() + 30, b"???");
+    data.repair();
+    keys_are(&data.start(&[]), "0", "ac");
+}
+
+/// Else the start would name a repair that finds nothing to do.
+#[test]
+fn what_refuses_a_start_is_repaired() {
+    for (position, bytes, left) in [(300_073, &[0; 600_146][..], "1234789"), (7, &[1], "12356789")] {
+        let data = Data::of_segments();
+        assert_eq!(fs::metadata(data.file(3, "log")).unwrap().len(), 3 * 300_073);
+        write_at(&data.file(3, "log"), position, bytes);
+        fs::remove_file(data.file(3, "index")).unwrap();
+        data.fails("serve --listen 127.0.0.1:0 --data", "klog log repair");
+        data.repair();
+        keys_are(&data.start(&[]), "0", left);
+    }
 }

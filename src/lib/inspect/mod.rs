@@ -4,6 +4,7 @@
 //! [`scan`] reads the batches of a segment and goes on behind damage; [`verify`] holds files against each other; [`repair`] takes
 //! damage out and keeps every whole batch.
 
+mod aborted;
 mod repair;
 mod scan;
 mod verify;

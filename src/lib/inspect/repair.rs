@@ -1,13 +1,13 @@
-//! Damage is taken out and kept aside; every whole batch stays. What can be made again from the log (indexes) is removed where it is
+//! Damage is taken out and kept aside; every whole batch stays, but for those of an aborted transaction whose marker is lost. What can be made again from the log (indexes) is removed where it is
 //! wrong: klog and Kafka make it again when they open the log.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use super::Partition;
-use super::scan::{Piece, scan};
+use super::aborted::Aborted;
+use super::scan::{Piece, scan_before};
 use super::verify::verify;
 use crate::os::sync_folder;
 
@@ -30,15 +30,16 @@ struct Range {
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
     let mut done = Vec::new();
     let mut indexes: Vec<PathBuf> = Vec::new();
-    for segment in &partition.segments {
+    let unmarked = unmarked(partition)?;
+    for (at, segment) in partition.segments.iter().enumerate() {
         let (mut good, mut bad): (Vec<Range>, Vec<Range>) = (Vec::new(), Vec::new());
-        scan(&segment.path, |piece| {
-            match piece {
-                Piece::Batch(batch) => good.push(Range { position: batch.position, bytes_len: batch.header().total_len() as u64 }),
-                Piece::Damage { position, bytes_len, .. } => bad.push(Range { position: *position, bytes_len: *bytes_len }),
-                Piece::Room { .. } => {}
+        scan_before(&segment.path, partition.segments.get(at + 1).map(|next| next.base), |piece| match piece {
+            Piece::Batch(batch) => {
+                let ranges = if unmarked.iter().any(|aborted| aborted.has(batch.header())) { &mut bad } else { &mut good };
+                ranges.push(Range { position: batch.position, bytes_len: batch.header().total_len() as u64 });
             }
-            ControlFlow::Continue(())
+            Piece::Damage { position, bytes_len, .. } => bad.push(Range { position: *position, bytes_len: *bytes_len }),
+            Piece::Room { .. } => {}
         })?;
         if bad.is_empty() {
             continue;
@@ -52,10 +53,15 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
         if !dry {
             rewrite(&segment.path, &good, &bad)?;
         }
-        indexes.extend(["index", "timeindex"].map(|kind| segment.path.with_extension(kind)));
+        indexes.extend(["index", "timeindex", "txnindex"].map(|kind| segment.path.with_extension(kind)));
     }
-    let wrong = verify(partition)?.problems.into_iter().map(|problem| problem.file);
-    indexes.extend(wrong.filter(|file| file.extension().is_some_and(|kind| kind == "index" || kind == "timeindex")));
+    for file in verify(partition)?.problems.into_iter().map(|problem| problem.file) {
+        match file.extension().and_then(|kind| kind.to_str()) {
+            Some("index" | "timeindex") => indexes.push(file),
+            Some("txnindex") => indexes.extend([file.with_extension("index"), file]),
+            Some(_) | None => (),
+        }
+    }
     indexes.sort();
     indexes.dedup();
     for path in indexes.into_iter().filter(|path| path.exists()) {
@@ -68,6 +74,29 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
         sync_folder(&partition.folder)?;
     }
     Ok(done)
+}
+
+/// The aborted transactions whose markers lie in damage. Their records would be taken for part of the producer's next one.
+fn unmarked(partition: &Partition) -> io::Result<Vec<Aborted>> {
+    let mut unmarked = Vec::new();
+    for (at, segment) in partition.segments.iter().enumerate() {
+        let (listed, next) = (Aborted::listed(segment)?, partition.segments.get(at + 1).map(|next| next.base));
+        if listed.is_empty() {
+            continue;
+        }
+        let (mut lost, mut end, mut is_in_damage) = (Vec::new(), segment.base, false);
+        scan_before(&segment.path, next, |piece| match piece {
+            Piece::Batch(batch) => {
+                lost.extend(std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset));
+                end = batch.header().last_offset().saturating_add(1);
+            }
+            Piece::Damage { .. } => is_in_damage = true,
+            Piece::Room { .. } => {}
+        })?;
+        lost.extend(is_in_damage.then_some(end..next.unwrap_or(i64::MAX)));
+        unmarked.extend(listed.into_iter().filter(|aborted| lost.iter().any(|offsets| offsets.contains(&aborted.marker))));
+    }
+    Ok(unmarked)
 }
 
 fn kept_aside(segment: &Path, position: u64) -> PathBuf {

@@ -106,6 +106,23 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
     Ok(())
 }
 
+/// The same for a segment behind which another begins at offset `next`, if there is one. Zeros at its end are damage where offsets are missing there.
+pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_>)) -> io::Result<()> {
+    let mut end = super::base_of(path);
+    scan(path, |piece| {
+        match *piece {
+            Piece::Room { position, bytes_len } if next.is_some() && next != end => {
+                see(&Piece::Damage { position, bytes_len, why: "zeros, where records were".to_owned(), at_end: true });
+            }
+            _ => see(piece),
+        }
+        if let Piece::Batch(batch) = piece {
+            end = batch.header().last_offset().checked_add(1);
+        }
+        ControlFlow::Continue(())
+    })
+}
+
 /// The batch that begins there, if its offsets can be right. Where it leaves a gap, which compaction does too, and the whole batch behind it has
 /// offsets from before its end, it is this one that is wrong: the next one would else be taken for damage, and all that follow.
 fn fitting_batch_at(
@@ -118,6 +135,9 @@ fn fitting_batch_at(
         Ok(view) => (view.header().base_offset, view.header().last_offset(), view.header().total_len() as u64),
         Err(why) => return Ok(Err(why)),
     };
+    if let Some(first) = segment_base.filter(|first| base < *first) {
+        return Ok(Err(format!("offset {base} lies before the segment's first, {first}")));
+    }
     // Indexes count from the segment's first offset in 32 bits, so no segment goes further.
     if segment_base.is_some_and(|first| OFFSETS_MAX < last.saturating_sub(first)) {
         return Ok(Err(format!("offset {last} lies too far behind the segment's first")));

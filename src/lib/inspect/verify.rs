@@ -1,11 +1,12 @@
-//! Files held against each other: every batch whole, offsets ascending, indexes that lead to batches.
+//! Files held against each other: every batch whole, offsets ascending, indexes that lead to batches and leave nothing out.
 
 use std::fs;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use super::scan::{Piece, scan};
+use super::aborted::{Aborted, Transactions};
+use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
 
 /// Something that is wrong.
@@ -39,24 +40,35 @@ struct Place {
     position: u64,
     base: i64,
     last: i64,
+    /// Its largest timestamp.
+    time: i64,
 }
 
 /// Reads everything of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
-    let mut verified = Verified::default();
+    let (mut verified, mut transactions) = (Verified::default(), Transactions::default());
     for (at, segment) in partition.segments.iter().enumerate() {
         let next = partition.segments.get(at + 1).map(|next| next.base);
-        let places = verify_segment(segment, next, &mut verified)?;
+        let places = verify_segment(segment, next, &mut transactions, &mut verified)?;
         verify_index(segment, &places, &mut verified)?;
-        verify_time_index(segment, next, &mut verified)?;
+        verify_time_index(segment, next, &places, &mut verified)?;
+        // Without the index of offsets all of them are made again.
+        if let Some(what) = transactions.check(&Aborted::listed(segment)?).filter(|_| segment.path.with_extension("index").exists()) {
+            verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
+        }
     }
     verify_epochs(&partition.folder.join("leader-epoch-checkpoint"), &mut verified)?;
     Ok(verified)
 }
 
-fn verify_segment(segment: &Segment, next: Option<i64>, verified: &mut Verified) -> io::Result<Vec<Place>> {
+fn verify_segment(
+    segment: &Segment,
+    next: Option<i64>,
+    transactions: &mut Transactions,
+    verified: &mut Verified,
+) -> io::Result<Vec<Place>> {
     let mut places: Vec<Place> = Vec::new();
-    scan(&segment.path, |piece| {
+    scan_before(&segment.path, next, |piece| {
         let mut tell = |position: u64, what: String| {
             verified.problems.push(Problem { file: segment.path.clone(), position: Some(position), what });
         };
@@ -68,16 +80,19 @@ fn verify_segment(segment: &Segment, next: Option<i64>, verified: &mut Verified)
             }
             Piece::Batch(batch) => {
                 let header = batch.header();
-                if header.base_offset < segment.base {
-                    tell(batch.position, format!("offset {} lies before the segment's first, {}", header.base_offset, segment.base));
-                }
+                transactions.see(batch);
                 if next.is_some_and(|next| next <= header.last_offset()) {
                     tell(batch.position, format!("offset {} belongs into the next segment", header.last_offset()));
                 }
                 if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
                     tell(batch.position, error.to_string());
                 }
-                places.push(Place { position: batch.position, base: header.base_offset, last: header.last_offset() });
+                places.push(Place {
+                    position: batch.position,
+                    base: header.base_offset,
+                    last: header.last_offset(),
+                    time: header.max_timestamp,
+                });
                 verified.batches_count += 1;
                 verified.records_count += u64::try_from(header.records_count).unwrap_or(0);
                 verified.bytes_len += header.total_len() as u64;
@@ -85,13 +100,12 @@ fn verify_segment(segment: &Segment, next: Option<i64>, verified: &mut Verified)
                 verified.offsets = Some((first, header.last_offset()));
             }
         }
-        ControlFlow::Continue(())
     })?;
     Ok(places)
 }
 
 /// Reads a file of fixed entries; what is missing has none. Zeros behind the first entry are room.
-fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
+pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -135,7 +149,7 @@ fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) ->
 }
 
 /// An entry of 12 bytes: a timestamp, and the offset that has it, counted from the segment's first.
-fn verify_time_index(segment: &Segment, next: Option<i64>, verified: &mut Verified) -> io::Result<()> {
+fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], verified: &mut Verified) -> io::Result<()> {
     let path = segment.path.with_extension("timeindex");
     let mut last: Option<(i64, i64)> = None;
     for (at, entry) in entries::<12>(&path)?.into_iter().enumerate() {
@@ -153,7 +167,16 @@ fn verify_time_index(segment: &Segment, next: Option<i64>, verified: &mut Verifi
             }
         };
         verified.problems.push(Problem { file: path.clone(), position: Some(at as u64 * 12), what });
-        break;
+        return Ok(());
+    }
+    // That of a closed segment ends with the largest one, by which retention goes.
+    let (largest, indexed) = (places.iter().map(|place| place.time).max().filter(|time| 0 < *time), last.map(|(time, _)| time));
+    if let Some(largest) = largest.filter(|_| next.is_some() && path.exists() && largest != indexed) {
+        verified.problems.push(Problem {
+            file: path,
+            position: None,
+            what: format!("it does not end with the largest timestamp, {largest}"),
+        });
     }
     Ok(())
 }
