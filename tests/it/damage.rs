@@ -295,7 +295,7 @@ fn an_old_copy_of_a_node_does_not_lead() {
 fn verify_finds_indexes_that_leave_something_out() {
     let data = with_transactions();
     fs::remove_file(data.file(0, "txnindex")).unwrap();
-    data.fails("log verify", "lacks the transaction from offset 2 that was aborted at 3");
+    data.fails("log verify", "lacks the transaction with offset 2 that was aborted at 3");
     data.repair();
     keys_are(&data.start(&[]), "0", "ac");
     let data = Data::of_segments();
@@ -306,13 +306,15 @@ fn verify_finds_indexes_that_leave_something_out() {
 
 #[test]
 fn a_damaged_marker_takes_only_what_was_aborted_along() {
-    let data = with_transactions();
-    let batches = String::from_utf8(data.run("log dump --json").stdout).unwrap();
-    let mut batches = batches.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-    let marker = batches.find(|batch| batch["topic"] == "t" && batch["first"] == 3).unwrap();
-    write_at(&data.file(0, "log"), marker["position"].as_u64().unwrap() + 30, b"???");
-    data.repair();
-    keys_are(&data.start(&[]), "0", "ac");
+    for offset in [1, 3] {
+        let data = with_transactions();
+        let batches = String::from_utf8(data.run("log dump --json").stdout).unwrap();
+        let mut batches = batches.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let marker = batches.find(|batch| batch["topic"] == "t" && batch["first"] == offset).unwrap();
+        write_at(&data.file(0, "log"), marker["position"].as_u64().unwrap() + 30, b"???");
+        data.repair();
+        keys_are(&data.start(&[]), "0", "ac");
+    }
 }
 
 /// Else the start would name a repair that finds nothing to do.
@@ -327,4 +329,41 @@ fn what_refuses_a_start_is_repaired() {
         data.repair();
         keys_are(&data.start(&[]), "0", left);
     }
+}
+
+/// The second start does not know of the power cut, and must not find its losses again.
+#[test]
+fn a_crash_soon_after_a_power_cut_finds_no_more_losses() {
+    let data = Data::of_segments();
+    fs::File::options().write(true).open(data.file(6, "log")).unwrap().set_len(300_073).unwrap();
+    ["klog-boot", ".kafka_cleanshutdown"].iter().for_each(|name| fs::remove_file(data.path(name)).unwrap());
+    let mut node = data.start(&[]);
+    has_said(&node, "ends at offset 7, and went to 9 before");
+    node.kill();
+    assert_eq!(data.start(&[]).stderr(), "");
+}
+
+/// A node alone that died between deciding that a topic goes and removing its folder.
+#[test]
+fn what_a_node_was_deleting_when_it_died_is_not_set_aside() {
+    let data = Data::of_segments();
+    let copy = data.0.path().join("copy");
+    assert!(Command::new("cp").arg("-r").args([&data.path("t-0"), &copy]).status().unwrap().success());
+    let mut node = data.start(&[]);
+    ok(&node, &["topic", "delete", "t", "-y"], b"");
+    let marks = || fs::read_to_string(data.path("replication-offset-checkpoint")).unwrap();
+    until("its mark is forgotten", LONG, || (!marks().contains("t 0")).then_some(()));
+    node.kill();
+    fs::rename(copy, data.path("t-0")).unwrap();
+    assert_eq!(data.start(&[]).stderr(), "");
+    assert!(!data.path("t-0").exists());
+}
+
+#[test]
+fn segments_without_timestamps_are_not_read_at_each_start() {
+    let line = format!("{{\"timestamp\":-1,\"value\":\"{}\"}}", "x".repeat(600_000));
+    let data = Data::after(|node| (0..2).for_each(|_| drop(ok(node, &["produce", "t", "-J"], line.as_bytes()))));
+    // Whoever reads it finds this, and refuses to start.
+    write_at(&data.file(0, "log"), 1000, b"?");
+    data.start(&[]);
 }

@@ -69,6 +69,8 @@ pub async fn compaction(node: Arc<Node>) {
 pub async fn removal(node: Arc<Node>) {
     loop {
         let removals = node.partitions.removals().await;
+        // A start that finds a mark and no folder takes that for a loss, where the name is given to this node again by then.
+        node.checkpoint_marks().await;
         // What cannot be removed now is found by the next start. The node is not held meanwhile: whoever stops it need not wait.
         let _ = tokio::task::spawn_blocking(move || removals.into_iter().for_each(|removal| drop(removal.run()))).await;
     }

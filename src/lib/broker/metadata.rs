@@ -70,7 +70,7 @@ pub enum MetadataError {
     },
     /// The metadata log of a node alone has lost its end.
     #[error(
-        "{} was written to under newer metadata than it has now: their last {lost_count} change(s) are damaged or missing. Put them back (klog-quorum); or remove the files klog-applied and klog-broker-epoch to start without them: topics that they made are gone then, and their folders set aside",
+        "{} was written to under newer metadata than it has now: their last {lost_count} change(s) are damaged or missing. Put them back (klog-quorum); or copy what is to be kept, and remove the files klog-applied and klog-broker-epoch to start without them: topics that they made are deleted then",
         path.display()
     )]
     ShortMetadata {

@@ -15,7 +15,7 @@ use crate::types::Offset;
 pub(super) enum Notice {
     #[error("{} ends at offset {end}, and went to {committed} before: those records are lost, and new ones get their offsets", folder.display())]
     Lost { folder: PathBuf, end: Offset, committed: Offset },
-    #[error("{} ends at offset {end}, and went to {committed} before: it is copied again from whoever leads it", folder.display())]
+    #[error("{} ends at offset {end}, and went to {committed} before: the node takes what other replicas have of the rest", folder.display())]
     Short { folder: PathBuf, end: Offset, committed: Offset },
     #[error("{} holds no partition of this node, and is not served: remove it, unless it is needed", folder.display())]
     SetAside { folder: PathBuf },

@@ -237,8 +237,9 @@ impl Partitions {
         let sorted = self.sort_out(wanted.image, &noted)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
+        let short = self.find_short(wanted.image, &noted, &sorted);
         self.folder.begin()?;
-        Ok(self.find_short(wanted.image, &noted, &sorted))
+        Ok(short)
     }
 
     /// Makes the partitions what the image says. Blocks for as long as folders are made or renamed. Does what it can: after an error the
@@ -455,7 +456,8 @@ impl Partitions {
             self.set_aside(&folder)?;
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
-        let irreplaceable_to = if assignment.replicas.len() == 1 { noted.whole_to(&tp) } else { Offset::ZERO };
+        let is_last = topic.partition(index).is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.me));
+        let irreplaceable_to = if is_last { noted.whole_to(&tp) } else { Offset::ZERO };
         let opened =
             OpenAs { shutdown: noted.shutdown, recovery_point: at(&noted.recovery), log_start: at(&noted.starts), irreplaceable_to };
         let mut log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall())?;

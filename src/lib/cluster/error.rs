@@ -233,7 +233,7 @@ pub enum ClusterError {
         is: State,
     },
     /// Nobody could let a node in.
-    #[error("a node can join only while a majority of the voters runs, which it does not without node {}", list(down))]
+    #[error("a node can join only while a majority of the voters runs, which it does not without {}", list(down))]
     TooFewVoters {
         /// The voters that do not run.
         down: Vec<BrokerId>,

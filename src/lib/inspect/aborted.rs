@@ -10,7 +10,7 @@ use super::verify::entries;
 use crate::wire::records::{BatchHeader, ControlType};
 
 /// A transaction that was aborted.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aborted {
     producer_id: i64,
     first: i64,
@@ -29,6 +29,12 @@ impl Aborted {
         Ok(entries(&segment.path.with_extension("txnindex"))?.into_iter().map(read).collect())
     }
 
+    /// The bytes of that index without these.
+    pub fn index_without(segment: &Segment, gone: &[Aborted]) -> io::Result<Vec<u8>> {
+        let listed = entries::<34>(&segment.path.with_extension("txnindex"))?.into_iter().zip(Aborted::listed(segment)?);
+        Ok(listed.filter(|(_, listed)| !gone.contains(listed)).flat_map(|(entry, _)| entry).collect())
+    }
+
     /// Whether a batch is one of its own.
     pub fn has(&self, batch: &BatchHeader) -> bool {
         batch.attributes.is_transactional()
@@ -40,9 +46,10 @@ impl Aborted {
 /// The transactions of a log, as its batches show them one after the other.
 #[derive(Default)]
 pub struct Transactions {
-    /// Producer → the first offset of the one that it has open.
+    /// Producer → the offset of the last batch of the one that it has open. Where that began is not sure: the records may be deleted, and the
+    /// marker of the one before taken out for its damage.
     open: BTreeMap<i64, i64>,
-    /// Those with records that were aborted in this segment.
+    /// Those with records that were aborted in this segment, each from its last batch on.
     aborted: Vec<Aborted>,
     /// Producer and offset of all abort markers in it.
     markers: BTreeSet<(i64, i64)>,
@@ -55,7 +62,7 @@ impl Transactions {
         if !attributes.is_control() {
             // What compaction has emptied needs no entry.
             if attributes.is_transactional() && 0 < records_count {
-                self.open.entry(producer_id).or_insert(base_offset);
+                self.open.insert(producer_id, base_offset);
             }
             return;
         }
@@ -77,9 +84,8 @@ impl Transactions {
         if let Some(stray) = listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker))) {
             return Some(format!("no transaction of producer {} was aborted at offset {}", stray.producer_id, stray.marker));
         }
-        // The records with which one began may be deleted.
         let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect();
         let missing = aborted.iter().find(|aborted| firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
-        Some(format!("it lacks the transaction from offset {} that was aborted at {}", missing.first, missing.marker))
+        Some(format!("it lacks the transaction with offset {} that was aborted at {}", missing.first, missing.marker))
     }
 }

@@ -9,7 +9,7 @@ use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::verify;
-use crate::os::sync_folder;
+use crate::os::{replace_file, sync_folder};
 
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +53,20 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
         if !dry {
             rewrite(&segment.path, &good, &bad)?;
         }
-        indexes.extend(["index", "timeindex", "txnindex"].map(|kind| segment.path.with_extension(kind)));
+        indexes.extend(["index", "timeindex"].map(|kind| segment.path.with_extension(kind)));
+        // It is not made again, for it may know what the log does not say any more.
+        if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
+            let file = segment.path.with_extension("txnindex");
+            if !dry {
+                replace_file(&file, &Aborted::index_without(segment, &unmarked)?)?;
+            }
+            done.push(Repair { file, what: "forgets the transactions whose markers are lost".to_owned() });
+        }
     }
     for file in verify(partition)?.problems.into_iter().map(|problem| problem.file) {
         match file.extension().and_then(|kind| kind.to_str()) {
             Some("index" | "timeindex") => indexes.push(file),
-            Some("txnindex") => indexes.extend([file.with_extension("index"), file]),
+            Some("txnindex") if done.iter().all(|done| done.file != file) => indexes.extend([file.with_extension("index"), file]),
             Some(_) | None => (),
         }
     }

@@ -171,13 +171,12 @@ impl Log {
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
-            // Whoever looks for a time passes over a segment whose index has none.
-            let indexed = listing.segments.get(&base).is_none_or(|lens| lens.log == 0 || (lens.has_index && 0 < lens.timeindex));
+            let indexed = last || listing.segments.get(&base).is_none_or(|lens| self.open_is_indexed(i, lens));
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
             let synced = next.is_some_and(|next| next <= opened.recovery_point);
             let from = match opened.shutdown {
-                _ if !last && !indexed => Some(ScanFrom::Start),
+                _ if !indexed => Some(ScanFrom::Start),
                 Shutdown::Clean => last.then_some(ScanFrom::LastEntry),
                 // The last but one too: the process may have died between making the next file and closing this one.
                 Shutdown::ProcessDied => (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry),
@@ -209,6 +208,14 @@ impl Log {
         unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))
     }
 
+    /// Whether the `i`th segment, which is closed, has its indexes. Whoever looks for a time passes over one whose index has none, which is right
+    /// only where its records have none.
+    fn open_is_indexed(&self, i: usize, lens: &FileLens) -> bool {
+        let first = || self.segments.get(i)?.places(0, &self.folder).ok()?.next()?.ok();
+        let is_timed = || 0 < lens.timeindex || first().is_some_and(|first| first.header.max_timestamp < 0);
+        lens.log == 0 || (lens.has_index && lens.has_timeindex && is_timed())
+    }
+
     /// Fails where whole batches would go with the bytes from `position` on in the `i`th segment, which was read up to there.
     fn open_refuse_damage(&self, i: usize, position: u64, listing: &Listing) -> Result<(), LogError> {
         let Some((segment, later)) = self.segments.get(i..).and_then(<[Segment]>::split_first) else { return Ok(()) };
@@ -234,7 +241,7 @@ impl Log {
         }
     }
 
-    /// Makes the indexes of aborted transactions of these segments again: without them readers get what was aborted.
+    /// Adds what is missing to the indexes of aborted transactions of these segments: without them readers get what was aborted.
     fn open_aborted(&mut self, places: RangeInclusive<usize>) -> io::Result<()> {
         let folder = Arc::clone(&self.folder);
         // Compaction may have taken the end of a transaction that is open in an old snapshot.
@@ -244,6 +251,9 @@ impl Log {
         for (i, segment) in self.segments.iter_mut().enumerate().take(places.end() + 1).skip(from) {
             let (found, _) = replay_segment(segment, &folder, Offset::ZERO, &mut producers)?;
             if places.contains(&i) {
+                // What is listed knows better where a transaction began: the marker of the one before may have been damaged.
+                let found = found.into_iter().map(|found| Ok(segment.aborted_at(found.last, &folder)?.unwrap_or(found)));
+                let found = found.collect::<io::Result<_>>()?;
                 segment.aborted.truncate(0, &Kind::TxnIndex.path(&folder, segment.base))?;
                 segment.add_aborted(found, &folder)?;
                 sync_segment(&folder, segment.base)?;
@@ -280,7 +290,7 @@ impl Log {
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {
             let header = batch.header();
             if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
-                has_unlisted_abort |= !segment.lists_abort(header.base_offset, &folder)?;
+                has_unlisted_abort |= segment.aborted_at(header.base_offset, &folder)?.is_none();
             }
             segment.appended(header, &folder, interval);
             position += header.total_len() as u64;
@@ -443,7 +453,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
         match suffix {
             "log" => lens(|lens, len| lens.log = len)?,
             "index" => lens(|lens, len| (lens.index, lens.has_index) = (len, true))?,
-            "timeindex" => lens(|lens, len| lens.timeindex = len)?,
+            "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
             _ => (),

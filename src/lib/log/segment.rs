@@ -96,8 +96,9 @@ pub(super) struct Found {
 pub(super) struct FileLens {
     pub(super) log: u64,
     pub(super) index: u64,
-    /// Whether there is such a file, which may be empty: a segment that a crash left without it is read again.
+    /// Whether there are both index files: a segment that a crash left without them is read again.
     pub(super) has_index: bool,
+    pub(super) has_timeindex: bool,
     pub(super) timeindex: u64,
     pub(super) txnindex: u64,
 }
@@ -341,11 +342,11 @@ impl Segment {
         self.base + crate::types::RecordCount::new(i64::from(relative))
     }
 
-    /// Whether the index of aborted transactions has the one whose marker is at that offset.
-    pub(super) fn lists_abort(&self, marker: i64, folder: &Path) -> io::Result<bool> {
+    /// What the index of aborted transactions says of the one whose marker is at that offset.
+    pub(super) fn aborted_at(&self, marker: i64, folder: &Path) -> io::Result<Option<AbortedTxn>> {
         let entries = self.aborted.entries(|| Kind::TxnIndex.path(folder, self.base))?;
         let found = entries.get(entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < marker));
-        Ok(found.is_some_and(|entry| AbortedTxn::from_bytes(entry).last == marker))
+        Ok(found.map(AbortedTxn::from_bytes).filter(|found| found.last == marker))
     }
 
     /// Adds transactions to that index, and writes it.

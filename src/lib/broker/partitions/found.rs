@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::controller::ClusterImage;
-use crate::log::{FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
+use crate::log::{Checkpoint, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 
 use super::super::notices::Notice;
@@ -43,10 +43,10 @@ impl Partitions {
         Ok(())
     }
 
-    /// Says which logs end before what was committed in them. Returns those of which no power cut explains that: the others have lost no more
-    /// than any replica may have.
+    /// Says which logs end before what was committed in them. Returns those of which no power cut explains that. The others have lost no more
+    /// than any replica may have, and their marks are lowered at once: the next start does not know of the power cut.
     pub(super) fn find_short(&self, image: &ClusterImage, noted: &Noted, sorted: &Sorted) -> Vec<(TopicId, PartitionIndex)> {
-        let (table, mut short) = (self.table(), Vec::new());
+        let (table, mut short, mut marks) = (self.table(), Vec::new(), noted.marks.clone());
         for (tp, committed) in &noted.marks {
             let Some(topic) = image.topic(tp.topic.as_str()) else { continue };
             let opened = table.topic_by_id(topic.id).and_then(|opened| opened.partition(tp.partition.get()));
@@ -60,7 +60,13 @@ impl Partitions {
             });
             if end < noted.whole_to(tp) || sorted.missing.contains(tp) {
                 short.push((topic.id, tp.partition));
+            } else {
+                marks.insert(tp.clone(), end);
             }
+        }
+        if marks != noted.marks {
+            // What cannot be written now is tried again within seconds.
+            let _ = self.folder.write_checkpoint(Checkpoint::HighWatermark, &marks);
         }
         short
     }
@@ -75,8 +81,8 @@ pub(super) struct Sorted {
 /// Whether a folder that is not to be served was a partition here, which went while the node was away. Any other is somebody's copy, or the
 /// sign of an accident.
 fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted) -> bool {
-    // Nobody deletes anything while the only node is away.
-    if image.brokers().len() == 1 {
+    // Nobody deletes anything while the only node is away, but it may have died amid that.
+    if image.brokers().len() == 1 && noted.shutdown == Shutdown::Clean {
         return false;
     }
     let has_other_name = found.topic_id.and_then(|id| image.topic_by_id(id)).is_some_and(|topic| topic.name != found.tp.topic);
