@@ -367,3 +367,11 @@ fn segments_without_timestamps_are_not_read_at_each_start() {
     write_at(&data.file(0, "log"), 1000, b"?");
     data.start(&[]);
 }
+
+/// The broker says of the next fetch that it is out of range.
+#[test]
+fn a_wrong_epoch_sends_no_reader_back() {
+    let data = Data::of_segments();
+    write_at(&data.file(0, "log"), 2 * 300_073 + 13, &[0xff]);
+    keys_are(&data.start(&[]), "0", "123456789");
+}

@@ -383,6 +383,10 @@ impl Reader {
         match code {
             ErrorCode::None if 0 <= answer.diverging_epoch.epoch => self.on_diverged(&tp, asked, answer.diverging_epoch.end_offset),
             ErrorCode::None => self.on_records(&tp, asked, answer),
+            // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
+            ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
+                self.board.state().partitions.entry(tp).and_modify(|reading| reading.last_epoch = None);
+            }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, asked),
             // To a producer it says that a batch was damaged on its way. Here it is the log, which stays as it is.
             ErrorCode::CorruptMessage => {

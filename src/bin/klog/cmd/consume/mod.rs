@@ -629,7 +629,8 @@ impl Reading<'_> {
 /// How far a fetch counts as read: not beyond the end, nor back to one that lies before it.
 fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
     let next = fetched.next_offset();
-    end.map_or(next, |end| end.clamp(fetched.from_offset(), next))
+    // Where the log was cut, `next` lies before where it began.
+    end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
 }
 
 /// Where reading begins unless `-o` says it: as `auto.offset.reset` does.
