@@ -415,3 +415,23 @@ fn without_a_controller_a_question_about_it_is_answered_soon() {
     assert_eq!(status["under_replicated"], 1, "{status}");
     assert!(place.cluster("status").good().stderr.contains("there is no controller"));
 }
+
+#[test]
+fn a_command_finds_its_own_programs_and_no_other_cluster() {
+    let place = Place::new();
+    let script = "ls ${PATH%%:*}; klog cluster up -d --port auto";
+    let run = place.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script]).bad(2, &["inside of klog cluster run"]);
+    assert_eq!(run.stdout, "klog\n");
+}
+
+/// It takes longer to clean up than a command is given that somebody wants ended.
+#[test]
+fn what_a_terminal_interrupts_is_the_command_alone() {
+    let script = "trap 'sleep 4; exit 7' INT; echo waiting; read line";
+    let mut command = std::process::Command::new("setsid");
+    command.args(["--ctty", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1", "--", "sh", "-c", script]);
+    let mut terminal = crate::terminal::Terminal::start(command);
+    terminal.shows("waiting");
+    terminal.press("\x03");
+    assert_eq!(terminal.ended(), Some(7));
+}

@@ -2,6 +2,7 @@
 //! It knows the real binary, its state folder and its processes from outside only.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 
 use serde_json::Value;
 
@@ -106,4 +107,14 @@ fn nodes_find_each_other_one_by_one_without_the_state_file() {
         place.ended(words).good();
     }
     assert_eq!(roles(&place), ["controller", "voter", "voter"]);
+}
+
+#[test]
+fn secrets_are_not_for_other_users() {
+    let place = Place::new();
+    let up = format!("up -d -n 1 --port auto --set ssl.key.password=sesame --data {}", place.path("data").display());
+    place.cluster(&up).good();
+    assert!(!fs::read_to_string(format!("/proc/{}/cmdline", place.nodes()[0])).unwrap().contains("sesame"));
+    assert_eq!(fs::metadata(place.path("data/node-1/klog-quorum")).unwrap().mode() & 0o077, 0);
+    assert!(!place.cluster(&up).good().stderr.contains("restart"), "it runs as it is to");
 }

@@ -4,12 +4,15 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use nix::libc::{SI_KERNEL, SIGINT};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
@@ -31,9 +34,9 @@ pub struct Ended {
     pub died: Vec<Died>,
 }
 
-/// Runs `words` with the cluster's brokers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, its state's folder in `KLOG_CLUSTER`, and `program`'s
-/// folder first in `PATH`, so that `klog` is this klog and `klog cluster kill 1` means this cluster. `died` hears soon of a node that ends
-/// meanwhile. The signals of `ends` end the command, not us.
+/// Runs `words` with the cluster's brokers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, its state's folder in `KLOG_CLUSTER`, and a link to
+/// `program` first in `PATH`, so that `klog` is this klog and `klog cluster kill 1` means this cluster. `died` hears soon of a node that ends
+/// meanwhile. The signals of `ends` end the command, not us; what ^C at a terminal means is up to the command alone.
 pub async fn run(
     home: &Home,
     state: &ClusterState,
@@ -48,6 +51,7 @@ pub async fn run(
     };
     let brokers = state.brokers();
     let mut watch = Watch::new(home, state);
+    let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
     let mut child = command
@@ -55,7 +59,7 @@ pub async fn run(
         .env("KLOG_BROKERS", &brokers)
         .env("BOOTSTRAP_SERVERS", &brokers)
         .env(VARIABLE, home.folder())
-        .env("PATH", path_with(program))
+        .env("PATH", path_with(&link_to(program, home)?))
         .kill_on_drop(true)
         .spawn()?;
     let mut ended = Ended { code: 0, died: Vec::new() };
@@ -77,7 +81,11 @@ pub async fn run(
             }
             changes = watch.changes() => note(changes, &mut ended),
             asked = ends.next() => {
-                // A terminal sends ^C to the command too, so it is not sent again: twice means "at once" to many programs.
+                // The command has got it, too, and may go on, as an interpreter does, or take its time to clean up.
+                if asked == End::Interrupt && interrupts.pending().last().is_some_and(|sent| sent.si_code == SI_KERNEL) {
+                    continue;
+                }
+                // It may have been sent to the command as well, so it is not sent again: twice means "at once" to many programs.
                 let first = (asked != End::Interrupt).then_some(Signal::SIGTERM);
                 ended.code = code_of(end(&mut child, first).await?);
                 return Ok(ended);
@@ -106,8 +114,15 @@ fn code_of(status: ExitStatus) -> u8 {
     u8::try_from(code).unwrap_or(1)
 }
 
-fn path_with(program: &Path) -> OsString {
-    let mut folders: Vec<_> = program.parent().map(Path::to_owned).into_iter().collect();
+/// A folder that has nothing but `klog`: that of the program itself may have a `python`, say, which is not the one that the command means.
+fn link_to(program: &Path, home: &Home) -> io::Result<PathBuf> {
+    let folder = home.folder().join("bin");
+    std::fs::create_dir(&folder)?;
+    std::os::unix::fs::symlink(program, folder.join("klog")).map(|()| folder)
+}
+
+fn path_with(folder: &Path) -> OsString {
+    let mut folders = vec![folder.to_owned()];
     if let Some(path) = std::env::var_os("PATH") {
         folders.extend(std::env::split_paths(&path));
     }
@@ -128,7 +143,7 @@ mod tests {
 
     #[test]
     fn the_folder_of_klog_comes_first() {
-        let path = path_with(Path::new("/opt/x/klog")).into_string().unwrap_or_default();
+        let path = path_with(Path::new("/opt/x")).into_string().unwrap_or_default();
         assert!(path == "/opt/x" || path.starts_with("/opt/x:"), "{path}");
     }
 }

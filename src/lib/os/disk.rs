@@ -2,8 +2,9 @@
 //! Owns nothing of what is in the files; must never know what it means.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use super::durable::{replace_file, sync_folder};
@@ -37,10 +38,10 @@ struct OpenFile {
 }
 
 impl FolderDisk {
-    /// Opens the folder, which is made where there is none.
+    /// Opens the folder, which is made where there is none, for its owner alone: credentials are kept in such a one.
     pub fn open(folder: &Path) -> io::Result<FolderDisk> {
         if !folder.is_dir() {
-            fs::create_dir_all(folder)?;
+            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
             folder.parent().map_or(Ok(()), sync_folder)?;
         }
         Ok(FolderDisk { folder: folder.to_owned(), open: BTreeMap::new() })

@@ -82,7 +82,8 @@ const RUN: Verb = Verb {
     more: "Starts the nodes on free ports, waits until each has acknowledged a record, runs the command, and removes everything. \
            The command finds the brokers in KLOG_BROKERS and BOOTSTRAP_SERVERS, and klog itself first in its PATH; \
            klog cluster kill and the like act on this cluster, by KLOG_CLUSTER. \
-           Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing stays behind, however it ends.",
+           Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing of the cluster stays behind, \
+           however it ends. ^C is the command's to deal with.",
     examples: &[
         ("klog cluster run -- ./my-tests.sh", "tests with brokers of their own"),
         ("klog cluster run -n 1 --set num.partitions=6 -- sh", "a shell with a broker"),

@@ -62,9 +62,15 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         Some(file) => Description::read(Path::new(file)).map_err(failure)?,
         None => Description::default(),
     };
-    // A path is the throw-away cluster of a `run` around this, which is up already.
-    let meant = std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty() && !name.contains('/'));
-    let name = super::name(matches)?.map(str::to_owned).or(described.name).or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned());
+    let meant = std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty());
+    let name = match (super::name(matches)?.map(str::to_owned).or(described.name), meant) {
+        // All other verbs would go on to mean that one.
+        (None, Some(folder)) if folder.contains('/') => {
+            let failure = Failure::usage(format!("{} is the cluster in {folder}, as inside of klog cluster run", cluster::VARIABLE));
+            return Err(failure.hint("klog cluster start starts its nodes; klog cluster up NAME makes another").into());
+        }
+        (named, meant) => named.or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
+    };
     let home = Home::named(&name).map_err(failure)?;
     let unset = unset(matches, &home)?;
     // Flags count more than a file, also where they take something away.
