@@ -282,3 +282,19 @@ fn what_is_kept_names_its_topic_and_partition() {
     check(&node, &["consume", "missing", "-e", "--grep", "k:^k$"], &lines(1..=20));
     check(&node, &["consume", "small", "-p", "1", "-e", "-c", "1"], &format!("{large}\n"));
 }
+
+/// The file may be the input, through a pipe whose writer has not opened it yet.
+#[test]
+fn what_failed_before_is_kept_until_the_input_is_read() {
+    let (node, folder) = (Node::start(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("failed");
+    std::fs::write(&file, "before\n").unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", node.address(), "produce", "t", "-q", "--report", "%o\n", "--failed"]).arg(&file);
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    child.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
+    BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "before\n");
+    assert!(child.wait().unwrap().success());
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "");
+}

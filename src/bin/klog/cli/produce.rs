@@ -7,12 +7,14 @@ pub const VERB: Verb = Verb {
     name: "produce",
     about: "Store records: lines of stdin or of files",
     more: "Every line is a record, empty ones too, and so is a last line without newline. Lines that come slowly are stored at once.\n\
-           A line may have the length that the broker's max.message.bytes allows.\n\n\
+           A line may have the length that the broker's max.message.bytes allows. With --acks 0 nobody says what is refused, and what \
+           follows a refused record may be lost with it.\n\n\
            Input formats (-f):\n\
            %t topic  %p partition  %k key  %v value (also %s)  %T timestamp in ms  %d date and time\n\
            %K %V sizes of key and value, read before them (-1 for null)  %o an offset, ignored\n\
            %h headers n=v,…  %H number of headers, read before %h{…}: each through a format\n\
            Modifiers: {hex} {base64} {json} {SIZE} of text; {big8..big64} {little8..little64} of numbers\n\
+           {json} reads what consume writes: a string is its text, {\"base64\":…} its bytes, null is null; other JSON stays as it is.\n\
            A field without a size ends where the text after it in the format begins. A record that does not fit is told, and the next ones \
            are read where the format has no sizes and ends in text of its own.\n\n\
            A record of -J or -f goes to the partition that it names, unless -p or --partitioner is given.\n\n\

@@ -103,7 +103,11 @@ impl Options {
             let flag = if tee.is_some() { "-T" } else { "--report" };
             return Err(Failure::usage(format!("--json writes one object to stdout, and {flag} writes there, too")).into());
         }
-        let time = |text: &str| parse_time(text, now_ms()).map(WallMs).ok_or_else(|| Failure::usage(format!("'{text}' is not a time")));
+        let time = |text: &str| match parse_time(text, now_ms()) {
+            None => Err(Failure::usage(format!("'{text}' is not a time"))),
+            Some(..-1) => Err(Failure::usage(format!("--timestamp {text}: no record is from before 1970"))),
+            Some(ms) => Ok(WallMs(ms)),
+        };
         let index = |number: i32| PartitionIndex::new(number).ok_or_else(|| Failure::usage(format!("-p {number}: partitions begin at 0")));
         let rate: Option<u32> = number(matches, "rate")?;
         if rate == Some(0) {

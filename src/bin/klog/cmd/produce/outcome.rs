@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -40,6 +42,8 @@ struct State {
     failed: u64,
     told: u64,
     file: Option<BufWriter<File>>,
+    /// The file of `--failed`, while it has what an earlier run left: that may be this run's input, through a pipe.
+    old: Option<PathBuf>,
     report: Option<Format>,
     /// Where the report goes, while somebody reads it.
     stdout: Option<BufWriter<io::Stdout>>,
@@ -77,13 +81,19 @@ fn number_of(tag: u64) -> u64 {
 impl Outcome {
     /// Opens the files that the flags name.
     pub fn new(options: &Options, talk: Talk) -> anyhow::Result<Outcome> {
-        let open = |path: &std::path::PathBuf| File::create(path).map(BufWriter::new).with_context(|| path.display().to_string());
+        let is_old = |path: &PathBuf| path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
+        let old = options.failed.clone().filter(is_old);
+        let open = |path: &PathBuf| {
+            let file = File::options().write(true).create(true).truncate(old.is_none()).open(path);
+            file.map(BufWriter::new).with_context(|| path.display().to_string())
+        };
         let state = State {
             settled: 0,
             stored: 0,
             failed: 0,
             told: 0,
             file: options.failed.as_ref().map(open).transpose()?,
+            old,
             report: options.report.clone(),
             stdout: options.report.as_ref().map(|_| BufWriter::new(io::stdout())),
             broken: None,
@@ -201,9 +211,13 @@ impl Outcome {
         std::mem::take(&mut self.state().errors)
     }
 
-    /// Writes what is left to write. A reader of the report who went away is no failure.
-    pub fn finish(&self) -> Result<(), Failure> {
+    /// Writes what is left to write. A reader of the report who went away is no failure. What an earlier run left in `--failed` stays where this
+    /// one has not read all of its input, and has nothing to put there.
+    pub fn finish(&self, is_all_read: bool) -> Result<(), Failure> {
         let mut state = self.state();
+        if is_all_read {
+            state.replace_old();
+        }
         if let Some(Err(error)) = state.file.as_mut().map(Write::flush) {
             state.broken.get_or_insert(not_kept(&error));
         }
@@ -273,7 +287,17 @@ impl State {
         self.keep_line();
     }
 
+    /// By another file: who still reads the old one reads it to its end. Where the folder does not allow that, it is emptied.
+    fn replace_old(&mut self) {
+        let Some(path) = self.old.take() else { return };
+        let mode = path.metadata().map_or(0o600, |old| old.mode());
+        let _ = std::fs::remove_file(&path);
+        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&path);
+        self.file = file.map_err(|error| _ = self.broken.get_or_insert(not_kept(&error))).ok().map(BufWriter::new);
+    }
+
     fn keep_line(&mut self) {
+        self.replace_old();
         let Some(file) = &mut self.file else { return };
         if let Err(error) = file.write_all(&self.line) {
             self.broken.get_or_insert(not_kept(&error));

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use memchr::memmem;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 use super::super::escape;
@@ -251,11 +252,28 @@ impl<'a> Reader<'a> {
             (Field::Topic | Field::Date, _) => None,
         };
         let bytes = match size {
+            None if coding == Coding::Json => self.json(until, last)?,
             None => self.until(until, last)?,
             Some(..=-1) => return Ok(None),
             Some(len) => self.take(usize::try_from(len).map_err(|_| Stop::Bad(format!("a size of {len}")))?)?,
         };
         decode(bytes, coding).map_err(Stop::Bad)
+    }
+
+    /// As [`Reader::until`], but the literal may stand inside of a string, an array or an object.
+    fn json(&mut self, until: Option<&[u8]>, last: bool) -> Result<&'a [u8], Stop> {
+        let (from, rest) = (self.at, &self.input[self.at..]);
+        if matches!(rest.first(), Some(b'"' | b'[' | b'{')) {
+            let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+            match values.next() {
+                Some(Ok(_)) => self.at += values.byte_offset(),
+                Some(Err(error)) if error.is_eof() && !self.at_end => return Err(Stop::More),
+                // What is wrong with it is told when it is decoded.
+                Some(Err(_)) | None => (),
+            }
+        }
+        self.until(until, last)?;
+        Ok(&self.input[from..self.at])
     }
 
     fn headers(&mut self, inner: &[Piece], parsed: &mut Parsed<'a>) -> Result<(), Stop> {
@@ -317,7 +335,10 @@ fn decode(bytes: &[u8], coding: Coding) -> Result<Option<Cow<'_, [u8]>>, String>
             match serde_json::from_str::<serde_json::Value>(json.get()) {
                 Ok(serde_json::Value::Null) => Ok(None),
                 Ok(serde_json::Value::String(text)) => Ok(Some(Cow::Owned(text.into_bytes()))),
-                Ok(_) => Ok(Some(Cow::Borrowed(json.get().as_bytes()))),
+                Ok(other) => {
+                    let coded = other.as_object().filter(|object| object.len() == 1).and_then(|object| object.get("base64")?.as_str());
+                    Ok(Some(coded.and_then(|coded| STANDARD.decode(coded).ok()).map_or(Cow::Borrowed(json.get().as_bytes()), Cow::Owned)))
+                }
                 Err(error) => Err(error.to_string()),
             }
         }
@@ -472,6 +493,7 @@ mod tests {
         check_all(r"%t,%p,%T,%v\n", b"x,3,77,hello\n", &["hello p3 t77 in x"]);
         check_all(r"%d %v\n", b"2023-11-14T22:13:20Z x\n", &["x t1700000000000"]);
         check_all(r"%k{hex}:%v{base64}\n", b"6162:eHl6\n", &["ab=xyz"]);
+        check_all(r"%k{json} %v{json}\n", b"\"a b\" [1, 2]\n{\"base64\":\"YWI=\"} 3\n", &["a b=[1, 2]", "ab=3"]);
         check_all(r"%v{json};", b"\"a\\nb\";null;{\"x\": 1};", &["a\nb", "~", "{\"x\": 1}"]);
         check_all(r"%v{3}", b"abcdef", &["abc", "def"]);
         check_all(r"%h %v\n", b"a=1,b=,c x\n", &["x [a=1] [b=] [c=~]"]);
