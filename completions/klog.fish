@@ -793,7 +793,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l mechanism -d 'Of this mechanism alone [default: both]' -r -f -a "SCRAM-SHA-256\t''
 SCRAM-SHA-512\t''"
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: 4096]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: as before, else 4096]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l profile -d 'Use the brokers and properties of this profile' -r
@@ -805,7 +805,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l mechanism -d 'Of this mechanism alone [default: both]' -r -f -a "SCRAM-SHA-256\t''
 SCRAM-SHA-512\t''"
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: 4096]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: as before, else 4096]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l profile -d 'Use the brokers and properties of this profile' -r

@@ -2,6 +2,7 @@
 //! out and how it changes; it must never know what a connection does with it.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -72,9 +73,14 @@ impl Profiles {
         path().map_or_else(|| Ok(Profiles::default()), |path| Profiles::read_from(&path))
     }
 
-    /// Changes the file, whole or not at all: a verb that reads it meanwhile sees the old one.
+    /// Changes the file, whole or not at all: a verb that reads it meanwhile sees the old one, one that changes it waits.
     pub fn change(change: impl FnOnce(&mut Profiles) -> Result<(), Failure>) -> anyhow::Result<()> {
         let path = path().ok_or_else(|| Failure::failed("no_home", "neither XDG_CONFIG_HOME nor HOME is set"))?;
+        // It may be a link into somebody's collection of such files.
+        let path = path.canonicalize().unwrap_or(path);
+        let folder = path.parent().unwrap_or(Path::new("."));
+        let lock = || std::fs::create_dir_all(folder).and_then(|()| File::open(folder)).and_then(|held| held.lock().map(|()| held));
+        let _turn = lock().with_context(|| folder.display().to_string())?;
         let mut profiles = Profiles::read_from(&path)?;
         change(&mut profiles)?;
         profiles.write(&path).with_context(|| path.display().to_string())
@@ -112,7 +118,6 @@ impl Profiles {
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {
         let folder = path.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(folder)?;
         let fresh = folder.join(format!(".config.yaml.{}", std::process::id()));
         // There may be passwords in it.
         let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
@@ -153,7 +158,7 @@ pub mod tests {
     #[test]
     fn what_is_written_is_read() {
         let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("klog/config.yaml");
+        let path = folder.path().join("config.yaml");
         assert_eq!(Profiles::read_from(&path).unwrap(), Profiles::default());
         example().write(&path).unwrap();
         assert_eq!(Profiles::read_from(&path).unwrap(), example());

@@ -221,7 +221,9 @@ fn configure(
     }
     for property in matches.get_many::<String>("property").into_iter().flatten() {
         let Some((key, value)) = property.split_once('=') else {
-            return Err(Failure::usage(format!("-X {property}: a property is KEY=VALUE")).into());
+            // What follows a mistyped = may be a password.
+            let key = property.split([':', ' ']).next().unwrap_or_default();
+            return Err(Failure::usage(format!("-X {key}: a property is KEY=VALUE")).into());
         };
         client.set(key, value)?;
     }

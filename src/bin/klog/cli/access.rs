@@ -5,7 +5,7 @@ use crate::cmd::{acl, quota, user};
 
 const NAME: Flag = plain("user", "USER", "The user").required();
 const MECHANISM: Flag = one("mechanism", "NAME", "Of this mechanism alone [default: both]").choices(&["SCRAM-SHA-256", "SCRAM-SHA-512"]);
-const ITERATIONS: Flag = one("iterations", "N", "How often the password is stretched, 4096 to 16384 [default: 4096]");
+const ITERATIONS: Flag = one("iterations", "N", "How often the password is stretched, 4096 to 16384 [default: as before, else 4096]");
 const FROM_STDIN: Flag = switch("password-stdin", "Read the password from the first line of stdin");
 const YES: Flag = switch("yes", "Do not ask").short('y');
 const DRY: Flag = switch("dry-run", "Only check whether it could be done");
@@ -138,7 +138,8 @@ pub const ACL: Verb = Verb {
     name: "acl",
     about: "Say who may do what with topics, groups and the cluster",
     more: "Rules count where the brokers have an authorizer (authorizer.class.name); there, who has no rights may do nothing. \
-           A name that ends in * stands for all that begin so, and * alone for all there are.\n\n\
+           The name of a topic, group or transactional id that ends in * stands for all that begin so; * alone is all there are, and as a \
+           user everybody.\n\n\
            To read, write, delete or alter is also to describe, and to alter-configs is also to describe-configs. What is denied stays denied, \
            whatever else is allowed.",
     examples: &[

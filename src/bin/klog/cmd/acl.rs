@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use clap::ArgMatches;
 use klog::client::{Acl, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission, ResourceKind, Rule};
+use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use super::topic::{text, texts};
@@ -61,6 +62,7 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let failure = Failure::usage(format!("{} '{name}': a * stands for the end of a name, and only there", kind.name()));
         return Err(failure.hint(format!("'{}*' are all that begin so", name.split(ANY).next().unwrap_or_default())).into());
     }
+    refuse_what_means_nothing(&users, &things)?;
     let permission = if matches.get_flag("deny") { Permission::Deny } else { Permission::Allow };
     let host = text(matches, "from").unwrap_or(ANY);
     if host != ANY && host.parse::<IpAddr>().is_err() {
@@ -91,6 +93,21 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// A rule that denies something to nobody looks as if it kept somebody out.
+fn refuse_what_means_nothing(users: &[String], things: &[(ResourceKind, &str)]) -> Result<(), Failure> {
+    let mut names = users.iter().filter_map(|user| user.strip_prefix(USER));
+    if let Some(user) = names.find(|user| user.is_empty() || pattern(user).1 == PatternType::Prefixed) {
+        return Err(Failure::usage(format!("--user '{user}': users are named in whole")).hint("--user for each; --user '*' is everybody"));
+    }
+    for (_, name) in things.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY) {
+        // `.` is no name, but it may begin one.
+        let (beginning, how) = pattern(name);
+        let whole = if how == PatternType::Prefixed && matches!(beginning, "." | "..") { "x" } else { beginning };
+        TopicName::new(whole).map_err(|error| Failure::usage(error.to_string()).hint("--topic for each"))?;
+    }
+    Ok(())
 }
 
 /// Removes the rules that say just what is named, and whatever else they say.

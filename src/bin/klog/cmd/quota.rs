@@ -31,6 +31,10 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Ok((key.to_owned(), Some(value)))
     };
     let limits = texts(matches, "limit").into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    if let Some(user) = text(matches, "user").filter(|user| *user == "*" || user.starts_with("User:")) {
+        let failure = Failure::usage(format!("--user '{user}' would hold back nobody: a quota names a user as they log in"));
+        return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
+    }
     alter(matches, talk, &somebody(matches)?, &limits)
 }
 

@@ -54,8 +54,8 @@ pub fn password(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
     let user = text(matches, "user").unwrap_or_default();
-    let iterations = number(matches, "iterations")?.unwrap_or(ITERATIONS);
-    if !(Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX).contains(&iterations) {
+    let iterations: Option<i32> = number(matches, "iterations")?;
+    if let Some(iterations) = iterations.filter(|count| !(Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX).contains(count)) {
         let allowed = format!("{} to {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX);
         return Err(Failure::usage(format!("--iterations {iterations}: brokers take {allowed}")).into());
     }
@@ -79,9 +79,16 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
         None => known.iter().map(|known| known.mechanism).collect(),
     };
     let password = new_password(user, matches.get_flag("password-stdin"))?;
-    let credentials: Vec<ScramCredential> = wanted.into_iter().map(|mechanism| ScramCredential { mechanism, iterations }).collect();
+    let credential = |mechanism: &Mechanism| {
+        let before = known.iter().find(|known| known.mechanism == *mechanism).map(|known| known.iterations);
+        ScramCredential { mechanism: *mechanism, iterations: iterations.or(before).unwrap_or(ITERATIONS) }
+    };
+    let credentials: Vec<ScramCredential> = wanted.iter().map(credential).collect();
     let changes: Vec<CredentialChange<'_>> = credentials.iter().map(|known| CredentialChange::Set(*known, &password)).collect();
     session.wait(admin.alter_user(user, &changes))?;
+    for left in known.iter().filter(|known| !wanted.contains(&known.mechanism)) {
+        talk.warn(format!("by {} '{user}' still logs in with the old password", left.mechanism.name()));
+    }
     let mut report = Report::new(talk, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|known| add(&mut report, user, known));
     report.finish()
