@@ -171,7 +171,7 @@ impl Log {
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
-            let indexed = last || listing.segments.get(&base).is_none_or(|lens| self.open_is_indexed(i, lens));
+            let indexed = last || listing.segments.get(&base).is_none_or(|lens| is_indexed(&self.folder, base, lens));
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
             let synced = next.is_some_and(|next| next <= opened.recovery_point);
@@ -206,14 +206,6 @@ impl Log {
             i += 1;
         }
         unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))
-    }
-
-    /// Whether the `i`th segment, which is closed, has its indexes. Whoever looks for a time passes over one whose index has none, which is right
-    /// only where its records have none.
-    fn open_is_indexed(&self, i: usize, lens: &FileLens) -> bool {
-        let first = || self.segments.get(i)?.places(0, &self.folder).ok()?.next()?.ok();
-        let is_timed = || 0 < lens.timeindex || first().is_some_and(|first| first.header.max_timestamp < 0);
-        lens.log == 0 || (lens.has_index && lens.has_timeindex && is_timed())
     }
 
     /// Fails where whole batches would go with the bytes from `position` on in the `i`th segment, which was read up to there.
@@ -281,10 +273,7 @@ impl Log {
             position = segment.last_indexed(&mut pieces, &folder)?;
         }
         segment.reset(position, &folder)?;
-        let mut first = [0; HEADER_LEN];
-        let first_len = file.read_some_at(0, &mut first)?;
-        let first = BatchHeader::read(first.get(..first_len).unwrap_or(&[])).ok();
-        segment.first_timestamp = first.map(|first| first.max_timestamp).filter(|first| 0 <= *first);
+        segment.first_timestamp = first_header(&file)?.map(|first| first.max_timestamp).filter(|first| 0 <= *first);
         // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
         let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {
@@ -411,6 +400,21 @@ fn replay_segment(segment: &Segment, folder: &Path, from: Offset, producers: &mu
         }
     }
     Ok((found, position - begin))
+}
+
+/// Whether a closed segment has its indexes. Whoever looks for a time passes over one whose index has none, which is right only where its records
+/// have none.
+fn is_indexed(folder: &Path, base: Offset, lens: &FileLens) -> bool {
+    let first = || first_header(&LogFile::open(&Kind::Log.path(folder, base)).ok()?).ok()?;
+    let is_timed = || 0 < lens.timeindex || first().is_some_and(|first| first.max_timestamp < 0);
+    lens.log == 0 || (lens.has_index && lens.has_timeindex && is_timed())
+}
+
+/// The header with which a segment begins, if it is one.
+fn first_header(file: &LogFile) -> io::Result<Option<BatchHeader>> {
+    let mut first = [0; HEADER_LEN];
+    let first_len = file.read_some_at(0, &mut first)?;
+    Ok(BatchHeader::read(first.get(..first_len).unwrap_or(&[])).ok())
 }
 
 /// The producers as of an offset, if their snapshot is there and whole.

@@ -1,5 +1,5 @@
 //! The data folder as a start finds it, held against the cluster's image and the last run's notes: what is too much there, and what is missing.
-//! Owns that only those folders are deleted which the cluster has deleted; must never open a log.
+//! Owns which folders may be deleted; must never open a log.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,7 @@ use super::notes::Noted;
 use super::{Partitions, PartitionsError};
 
 impl Partitions {
-    /// Takes away the folders that are not to be served: those of topics that are gone, or of an earlier life of a topic (KIP-516). Returns the
-    /// partitions whose folders are left, and those that were noted and have none at all.
+    /// Takes away the folders that are not to be served: those of topics that are gone, or of an earlier life of a topic (KIP-516).
     pub(super) fn sort_out(&self, image: &ClusterImage, noted: &Noted) -> Result<Sorted, PartitionsError> {
         self.remove_later(self.folder.leftovers()?);
         let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp)).cloned().collect();
@@ -74,7 +73,9 @@ impl Partitions {
 
 /// What [`Partitions::sort_out`] leaves.
 pub(super) struct Sorted {
+    /// The partitions whose folders are left.
     pub(super) here: BTreeSet<TopicPartition>,
+    /// Those that were noted, are to be here, and have no folder at all.
     pub(super) missing: BTreeSet<TopicPartition>,
 }
 
