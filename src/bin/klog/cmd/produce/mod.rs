@@ -63,7 +63,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         outcome.miss(Failure::interrupted(message));
     }
     // What is kept is written out, whatever went wrong before.
-    let written = outcome.finish(done.is_ok() && !fed.is_cut);
+    let written = outcome.finish(0 < fed.records || (done.is_ok() && !fed.is_cut));
     done?;
     written?;
 

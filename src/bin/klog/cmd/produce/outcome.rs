@@ -212,10 +212,10 @@ impl Outcome {
     }
 
     /// Writes what is left to write. A reader of the report who went away is no failure. What an earlier run left in `--failed` stays where this
-    /// one has not read all of its input, and has nothing to put there.
-    pub fn finish(&self, is_all_read: bool) -> Result<(), Failure> {
+    /// one came to nothing.
+    pub fn finish(&self, has_read: bool) -> Result<(), Failure> {
         let mut state = self.state();
-        if is_all_read {
+        if has_read {
             state.replace_old();
         }
         if let Some(Err(error)) = state.file.as_mut().map(Write::flush) {
