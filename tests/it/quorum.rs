@@ -134,9 +134,11 @@ async fn without_a_controller_nobody_waits_long_for_a_topic_that_is_not_there() 
     // What a client sends behind it waits for the answer; it was half a minute.
     assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
 
+    // The last vote of a node that was dying may have had this one lead for a while, and write down the topic that was wanted.
+    nodes.until(1, "there is no controller", |node| node.controller().is_none()).await;
     // A controller that comes while somebody asks for it was never asked before.
     let client = PeerConnection::over(TcpStream::connect(nodes.server(1).address()).await.unwrap(), id(1), Gate::open());
-    let delete = DeleteTopicsRequest { topic_names: vec!["missing".into()], timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
+    let delete = DeleteTopicsRequest { topic_names: vec!["never".into()], timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
     let asked = tokio::spawn(async move {
         loop {
             match ErrorCode::from(client.call(5, &delete).await.unwrap().responses[0].error_code) {
