@@ -408,7 +408,8 @@ fn a_reader_up_to_an_end_outlives_no_cluster() {
     let mut node = Node::start();
     ok(&node, &["topic", "create", "t"], b"");
     let line = "x".repeat(1000) + "\n";
-    ok(&node, &["produce", "t"], line.repeat(1000).as_bytes());
+    // One or two large batches would be fetched whole before the node dies.
+    ok(&node, &["produce", "t", "-X", "batch.size=4096"], line.repeat(1000).as_bytes());
     // It reads little ahead, and its pipe is full long before the end. Without its own reason to end, it would end well after 20 s.
     let little = ["-X", "queued.max.messages.kbytes=1", "-X", "max.partition.fetch.bytes=1000", "--timeout", "20s"];
     let mut following = Following::start(&node, &[&["t", "-e"][..], &little].concat());
