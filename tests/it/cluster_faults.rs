@@ -413,3 +413,15 @@ fn partitions_that_lack_a_replica_are_shown() {
         (shown.contains("__consumer_offsets\t") && shown.contains("\nt\t")).then_some(())
     });
 }
+
+/// Its partition has a leader again as soon as it goes on.
+#[test]
+fn a_paused_node_is_no_reason_for_an_unclean_election() {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
+    place.cluster("pause 4").good();
+    place.cluster("stop 3").good();
+    let up = place.ended("up -d").good();
+    assert!(!up.stderr.contains("--unclean"), "{up:?}");
+}

@@ -40,7 +40,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         })?;
         tell(&up, began.elapsed(), talk)?;
         let state = up.cluster.state().clone();
-        if matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
+        // One that is paused may have all records of what nobody leads.
+        let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
+        if all_run && matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
             tell_leaderless(&state, talk).await;
         }
         // From here on others may change it: klog cluster kill, start and so on.
