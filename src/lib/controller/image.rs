@@ -38,6 +38,13 @@ impl Broker {
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
+
+    /// For tests: one that is active, and of which nothing else is known.
+    #[cfg(test)]
+    pub(crate) fn bare(id: BrokerId, epoch: BrokerEpoch) -> Broker {
+        let (incarnation, fenced, in_controlled_shutdown) = (Uuid::ZERO, false, false);
+        Broker { id, epoch, served_epoch: None, incarnation, fenced, in_controlled_shutdown, advertised: None, internal: None, rack: None }
+    }
 }
 
 /// One partition, as the controller sees it.

@@ -84,7 +84,6 @@ mod tests {
     use super::super::image::Broker;
     use super::super::record::Record;
     use super::*;
-    use crate::types::Uuid;
 
     fn life(broker: i32, epoch: i64) -> BrokerLife {
         BrokerLife { broker: BrokerId::new(broker).expect("an id"), epoch: BrokerEpoch::new(epoch).expect("an epoch") }
@@ -128,19 +127,7 @@ mod tests {
         let mut image = ClusterImage::default();
         for (id, fenced) in [(1, false), (2, true), (3, false)] {
             let BrokerLife { broker: id, epoch } = life(id, 4);
-            let (incarnation, in_controlled_shutdown) = (Uuid::ZERO, false);
-            let broker = Broker {
-                id,
-                epoch,
-                served_epoch: None,
-                incarnation,
-                fenced,
-                in_controlled_shutdown,
-                advertised: None,
-                internal: None,
-                rack: None,
-            };
-            image.apply(&Record::Broker(broker));
+            image.apply(&Record::Broker(Broker { fenced, ..Broker::bare(id, epoch) }));
         }
         let mut leases = Leases::new(100);
         leases.heard(at(0), life(9, 1));

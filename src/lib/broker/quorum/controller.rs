@@ -445,20 +445,7 @@ mod tests {
     fn image_of(registered: &[i32]) -> ClusterImage {
         let mut image = ClusterImage::default();
         for id in ids(registered) {
-            let epoch = BrokerEpoch::new(1).unwrap();
-            let (incarnation, fenced, in_controlled_shutdown) = (Uuid::ZERO, false, false);
-            let broker = Broker {
-                id,
-                epoch,
-                served_epoch: None,
-                incarnation,
-                fenced,
-                in_controlled_shutdown,
-                advertised: None,
-                internal: None,
-                rack: None,
-            };
-            image.apply(&Record::Broker(broker));
+            image.apply(&Record::Broker(Broker::bare(id, BrokerEpoch::new(1).unwrap())));
         }
         image
     }
