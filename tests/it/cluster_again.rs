@@ -325,6 +325,20 @@ fn up_on_a_running_cluster_does_what_is_asked_or_says_why_not() {
     place.cluster(&format!("up -d -f {}", file.display())).bad(1, &["node 1", &port.to_string(), "klog cluster down dev"]);
 }
 
+#[test]
+fn topics_of_a_file_that_cannot_be_had_are_told() {
+    let place = Place::new();
+    let file = place.path("cluster.yaml");
+    let up = |topics: &str| {
+        fs::write(&file, format!("topics: {topics}\n")).unwrap();
+        place.cluster(&format!("up -d -n 1 --port auto -f {}", file.display()))
+    };
+    assert!(!up("{orders: {partitions: 2, configs: {retention.ms: 5000}}}").good().stderr.contains("orders"));
+    let told = up("{orders: {partitions: 3, configs: {retention.ms: 6000}}}").good().stderr;
+    assert!(["from 2 to 3", "from 5000 to 6000", "klog topic apply"].iter().all(|words| told.contains(words)), "{told}");
+    up("{wide: {replicas: 2}}").bad(1, &["'wide'", "2 replicas", "1 at most"]);
+}
+
 /// Without a majority nobody takes over what they coordinated.
 #[test]
 fn groups_of_nodes_that_are_gone_are_missed() {
@@ -424,14 +438,17 @@ fn a_command_finds_its_own_programs_and_no_other_cluster() {
     assert_eq!(run.stdout, "klog\n");
 }
 
-/// It takes longer to clean up than a command is given that somebody wants ended.
+/// Nodes are watched for as long as the command is left alone, and not once it is being ended.
 #[test]
 fn what_a_terminal_interrupts_is_the_command_alone() {
-    let script = "trap 'sleep 4; exit 7' INT; echo waiting; read line";
+    let script =
+        r#"node=$(klog cluster status --no-headers | cut -f 2); trap 'kill -9 $node; read line; exit 7' INT; echo waiting; read line"#;
     let mut command = std::process::Command::new("setsid");
     command.args(["--ctty", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1", "--", "sh", "-c", script]);
     let mut terminal = crate::terminal::Terminal::start(command);
     terminal.shows("waiting");
     terminal.press("\x03");
+    terminal.shows("node 1 died while the command ran");
+    terminal.press("\n");
     assert_eq!(terminal.ended(), Some(7));
 }

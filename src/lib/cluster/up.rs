@@ -98,6 +98,7 @@ impl Plan {
             Some(state) => self.fit(state)?,
             None => self.design()?,
         };
+        self.check_replicas(&state)?;
         // Who votes stands in the state, and in the quorum's own log where there is no state, or one from before all voted that are to.
         let is_settled = |state: &ClusterState| {
             let voters_count = state.nodes.iter().filter(|node| node.voter).count();
@@ -135,6 +136,20 @@ impl Plan {
             cluster.note_voters().await?;
         }
         Ok(Up { cluster, came, outdated })
+    }
+
+    /// Nodes would refuse such a topic as they do while some of them have not joined yet, so it would be asked for until the time is over.
+    fn check_replicas(&self, state: &ClusterState) -> Result<(), ClusterError> {
+        let nodes_count = state.nodes.len();
+        let mut asked = self.topics.iter().filter_map(|topic| Some((&topic.name, usize::try_from(topic.replicas?).ok()?)));
+        match asked.find(|(_, replicas)| nodes_count < *replicas) {
+            Some((name, replicas)) => Err(ClusterError::NoTopics {
+                reason: format!(
+                    "topic '{name}' is to have {replicas} replicas, and each needs a node: ask for {nodes_count} at most, or for more nodes"
+                ),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// A cluster that is new, or whose data alone is there.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
+use klog::client::{Client, ClientConfig};
 use klog::cluster::{
     self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, Plan, PortChoice, Readiness, Status, Up, Watch,
     numbered,
@@ -15,13 +16,15 @@ use serde_json::json;
 
 use super::run::{how, last_words};
 use super::{count, failure, interruptible_by, nodes, program, runtime, status, unless_kept};
-use crate::cmd::topic::{text, texts};
+use crate::cmd::topic::{apply, text, texts};
 use crate::exit::{Failure, Silent};
 use crate::output::Talk;
 use crate::report::{count_of, list_of};
 
 /// Between two pictures of a cluster in the foreground.
 const SHOW_EVERY: Duration = Duration::from_secs(1);
+/// How long topics are asked about, to compare them with a file.
+const DIFFERENCES_MAX: Duration = Duration::from_secs(2);
 /// How many of the last changes stay below the picture.
 const SAID_MAX: usize = 5;
 
@@ -44,6 +47,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
         if all_run && matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
             tell_leaderless(&state, talk).await;
+        }
+        if all_run && !plan.topics.is_empty() {
+            tell_differences(&state, &plan.topics, talk).await;
         }
         // From here on others may change it: klog cluster kill, start and so on.
         drop(up);
@@ -158,6 +164,17 @@ async fn tell_leaderless(state: &ClusterState, talk: Talk) {
             "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
             count_of(partitions.offline_count as u64, "partition")
         ));
+    }
+}
+
+/// A file makes the topics that are missing. Who has changed another one in it is to know that this did nothing.
+async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], talk: Talk) {
+    let asking = async { apply::differences(&Client::connect(ClientConfig::new(&state.brokers())).await?, described).await };
+    // The cluster is up, whatever comes of this.
+    if let Ok(Ok(differences)) = tokio::time::timeout(DIFFERENCES_MAX, asking).await {
+        for difference in differences {
+            talk.warn(format!("{difference} is left as it is: up only makes topics, klog topic apply changes them"));
+        }
     }
 }
 

@@ -49,6 +49,15 @@ pub struct Name(pub TopicName);
 pub struct Value(pub String);
 
 impl TopicsFile {
+    /// The topics of a cluster's description.
+    pub fn of(described: &[klog::cluster::Topic]) -> Result<TopicsFile, TopicNameError> {
+        let declared = |topic: &klog::cluster::Topic| {
+            let configs = topic.configs.iter().map(|(name, value)| (name.clone(), Value(value.clone()))).collect();
+            Ok((topic.name.parse()?, Declared { partitions: topic.partitions, replicas: topic.replicas.map(i32::from), configs }))
+        };
+        Ok(TopicsFile { topics: described.iter().map(declared).collect::<Result<_, _>>()? })
+    }
+
     /// Reads it; what is wrong is told with its line.
     pub fn parse(text: &str) -> Result<TopicsFile, Failure> {
         serde_yaml::from_str(text).map_err(|error| {

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{AlterConfig, AlterOp, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic, TopicInfo, Topics};
+use klog::client::{
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic, TopicInfo, Topics,
+};
 use klog::types::TopicName;
 use serde_json::{Value, json};
 
@@ -66,7 +68,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         true => Arc::new(session.wait(session.client.admin().after_reassignments())?.0),
         false => session.wait(session.client.metadata(Topics::All))?,
     };
-    let configs = configs(&session, &cluster, &declared)?;
+    let configs = session.wait(configs(&session.client, &cluster, &declared))?;
     let steps = plan(&declared, &cluster, &configs, prune);
     if steps.is_empty() {
         talk.note(format!("everything is as {} says", if path == "-" { "stdin" } else { path }));
@@ -103,6 +105,19 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     report.finish()
 }
 
+/// In what these topics are not as described, a line for each step that it would take.
+pub async fn differences(client: &Client, described: &[klog::cluster::Topic]) -> anyhow::Result<Vec<String>> {
+    let declared = TopicsFile::of(described)?;
+    let cluster = client.metadata(Topics::All).await?;
+    let configs = configs(client, &cluster, &declared).await?;
+    let line = |step: &Step| match step.words() {
+        (what, from, Some(to)) => format!("topic '{}' ({what}: from {} to {to})", step.topic(), crate::report::or_dash(from)),
+        (what, _, None) => format!("topic '{}' ({what})", step.topic()),
+    };
+    // One that was made just now may not be known to the node that was asked.
+    Ok(plan(&declared, &cluster, &configs, false).iter().filter(|step| !matches!(step, Step::Create(_))).map(line).collect())
+}
+
 fn read(path: &str) -> anyhow::Result<TopicsFile> {
     let mut text = String::new();
     match path {
@@ -114,11 +129,11 @@ fn read(path: &str) -> anyhow::Result<TopicsFile> {
 }
 
 /// The settings of every declared topic that is there.
-fn configs(session: &Session, cluster: &Cluster, declared: &TopicsFile) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
+async fn configs(client: &Client, cluster: &Cluster, declared: &TopicsFile) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
     let there = declared.topics.keys().filter(|name| cluster.topics.contains_key(&name.0));
     let resources: Vec<ConfigResource> = there.map(|name| ConfigResource::topic(name.0.as_str())).collect();
     let mut configs = BTreeMap::new();
-    for (resource, entries) in session.wait(session.client.admin().describe_configs(&resources, false))? {
+    for (resource, entries) in client.admin().describe_configs(&resources, false).await? {
         configs.insert(resource.name, entries?);
     }
     Ok(configs)
