@@ -3,6 +3,7 @@
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -10,7 +11,7 @@ use klog::wire::api::ApiKey;
 
 use crate::support::Node;
 
-/// Gets the request, which it may change, and what runs `klog` at the node.
+/// Gets the request, which it may change (an empty one ends the connection), and what runs `klog` at the node.
 type Event = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send>;
 
 /// What is still to happen, in this order.
@@ -22,6 +23,7 @@ pub struct Watched {
     /// Where the way begins.
     pub address: String,
     events: Arc<Events>,
+    is_cut: Arc<AtomicBool>,
 }
 
 impl Watched {
@@ -30,7 +32,8 @@ impl Watched {
         let address = listener.local_addr().unwrap().to_string();
         let node = Node::start_with(&["--advertise", &address]);
         let events = Arc::<Events>::default();
-        let (shared, to) = (Arc::clone(&events), node.address().to_owned());
+        let is_cut = Arc::<AtomicBool>::default();
+        let (shared, cut, to) = (Arc::clone(&events), Arc::clone(&is_cut), node.address().to_owned());
         thread::spawn(move || {
             for near in listener.incoming() {
                 let (Ok(near), Ok(far)) = (near, TcpStream::connect(&to)) else { continue };
@@ -39,19 +42,35 @@ impl Watched {
                     let _ = io::copy(&mut from, &mut into);
                     let _ = into.shutdown(Shutdown::Both);
                 });
-                let (events, to) = (Arc::clone(&shared), to.clone());
+                let (events, is_cut, to) = (Arc::clone(&shared), Arc::clone(&cut), to.clone());
                 thread::spawn(move || {
-                    let _ = forward(near, &far, &events, &to);
+                    let _ = forward(near, &far, &events, &is_cut, &to);
                     let _ = far.shutdown(Shutdown::Both);
                 });
             }
         });
-        Watched { node, address, events }
+        Watched { node, address, events, is_cut }
     }
 
     /// Happens when the next request of this kind is on its way, and after what was to happen before.
     pub fn before(&self, api: ApiKey, event: impl FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send + 'static) {
         self.events.lock().unwrap().push((api, Box::new(event)));
+    }
+
+    /// The node does what the next request of this kind asks, and the connection ends without the answer.
+    pub fn loses_answer(&self, api: ApiKey) {
+        let to = self.node.address().to_owned();
+        self.before(api, move |request, _| {
+            let mut far = TcpStream::connect(to).unwrap();
+            far.write_all(&[&u32::try_from(request.len()).unwrap().to_be_bytes()[..], request].concat()).unwrap();
+            far.read_exact(&mut [0; 4]).unwrap();
+            request.clear();
+        });
+    }
+
+    /// While the way is cut, each request ends its connection.
+    pub fn set_cut(&self, is_cut: bool) {
+        self.is_cut.store(is_cut, Ordering::Relaxed);
     }
 
     /// Whether all of it has happened.
@@ -61,7 +80,7 @@ impl Watched {
 }
 
 /// A request has a length, and begins with a number that says its kind.
-fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, to: &str) -> io::Result<()> {
+fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, is_cut: &AtomicBool, to: &str) -> io::Result<()> {
     loop {
         let mut len = [0; 4];
         near.read_exact(&mut len)?;
@@ -76,6 +95,9 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, to: &str) 
                 let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
                 assert!(command.args(["-b", to]).args(words).stdout(Stdio::null()).status().unwrap().success(), "{words:?}");
             });
+        }
+        if request.is_empty() || is_cut.load(Ordering::Relaxed) {
+            return Ok(());
         }
         far.write_all(&[&len[..], &request].concat())?;
     }

@@ -141,3 +141,52 @@ fn what_a_run_notes_of_a_topic_says_nothing_of_the_next_of_its_name() {
         assert!(from.is_over() && mirrored.ends_with(&lines(11..=15)), "{api:?}: {mirrored}");
     }
 }
+
+#[test]
+fn a_target_that_is_made_again_gets_everything() {
+    let (from, to) = (Node::start(), Node::start());
+    let remake = || {
+        ok(&to, &["topic", "delete", "t", "-y"], b"");
+        ok(&to, &["topic", "create", "t"], b"");
+    };
+    let ends_with = |expected: &str| {
+        until(expected, LONG, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(expected.as_bytes()).then_some(()));
+    };
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    ok(&to, &["mirror", from.address(), to.address()], b"");
+    // It is as long as the one before.
+    remake();
+    ok(&to, &["produce", "t"], b"a\nb\n");
+    let _mirror = Follower::start(from.address(), &to);
+    ends_with("a\nb\n1\n2\n");
+    remake();
+    ok(&from, &["produce", "t"], b"3\n");
+    ends_with("1\n2\n3\n");
+}
+
+#[test]
+fn a_group_is_not_passed_over_where_the_target_does_not_say_its_end() {
+    let (from, to) = (Node::start(), Watched::start());
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
+    to.before(ApiKey::Produce, |_, _| ());
+    (0..1000).for_each(|_| to.before(ApiKey::ListOffsets, |request, _| request.clear()));
+    let output = klog(&from, &["mirror", from.address(), &to.address, "--groups", "g"], b"");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("g are not moved in t-0"), "{output:?}");
+}
+
+#[test]
+fn a_mirror_that_follows_outlives_a_source_that_is_away() {
+    let (from, to) = (Watched::start(), Node::start());
+    let mirrored = |expected: &str| {
+        until("it is mirrored", LONG, || (klog(&to, &["consume", "t", "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+    };
+    ok(&from.node, &["produce", "t"], b"1\n");
+    let mut mirror = Follower::start(&from.address, &to);
+    mirrored("1\n");
+    from.set_cut(true);
+    mirror.says("it is tried again");
+    from.set_cut(false);
+    ok(&from.node, &["produce", "t"], b"2\n");
+    mirrored("1\n2\n");
+}

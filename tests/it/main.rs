@@ -11,6 +11,7 @@ mod cli_consume;
 mod cli_follow;
 mod cli_group;
 mod cli_log;
+mod cli_lost;
 mod cli_member;
 mod cli_mirror;
 mod cli_pages;

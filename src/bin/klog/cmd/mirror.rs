@@ -15,12 +15,12 @@ use klog::client::{
     AlterConfig, AlterOp, ClientError, Cluster, CommittedOffset, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, Position,
     TopicInfo, Topics,
 };
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{Pumped, Relay, Route};
+use super::relay::{Pumped, Relay, Route, id_of, target_remade};
 use super::topic::copy::{like, own_settings};
 use super::topic::{number, patterns, text, texts};
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -248,7 +248,11 @@ impl Mirror {
             // both would leave the next one with a topic that lacks those records for good.
             let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
             self.commit(&topic.partitions.iter().map(|partition| (tp(partition), (Offset::ZERO, Trail::default()))).collect())?;
-            create(false)?;
+            match create(false) {
+                // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
+                Err(error) if error.downcast_ref().and_then(ClientError::code) == Some(ErrorCode::TopicAlreadyExists) => {}
+                made => made?,
+            }
             self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
             return Ok(());
         };
@@ -283,9 +287,9 @@ impl Mirror {
                 // Whoever reads it hears that it is gone, where it is.
                 Err(error) if error.downcast_ref().is_some_and(is_gone) => looked_at.push_back((topic, before)),
                 Err(error) => {
-                    self.refuse(&topic, error.context(format!("settings of topic '{topic}'")))?;
                     // It is tried again: somebody may give us the right to it.
-                    looked_at.push_back((topic, before));
+                    looked_at.push_back((topic.clone(), before));
+                    self.refuse(&topic, error.context(format!("settings of topic '{topic}'")))?;
                 }
             }
         }
@@ -307,14 +311,8 @@ impl Mirror {
             }
         }
         tps.retain(|tp| !read.contains(tp));
-        let mut done = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(&tps)))?;
-        // A target that ends before what earlier runs brought there is another topic of that name by now.
-        let target = Ends::read(&self.to, &tps)?;
-        done.retain(|tp, committed| target.of(tp).is_none_or(|(_, end)| Trail::decode(&committed.metadata).end_min() <= end));
-        // So may the source be, and have been given what a run noted too late.
-        let source = self.from.client.cluster();
-        let id_of = |tp: &TopicPartition| source.topics.get(&tp.topic).and_then(|topic| topic.id);
-        done.retain(|tp, committed| Trail::decode(&committed.metadata).topic.zip(id_of(tp)).is_none_or(|(noted, now)| noted == now));
+        let mut target = Ends::read(&self.to, &tps)?;
+        let noted = self.noted(&tps, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
         for (tp, error) in std::mem::take(&mut ends.failed) {
@@ -329,10 +327,14 @@ impl Mirror {
         let mut added = BTreeSet::new();
         for tp in &tps {
             let Some((start, end)) = ends.of(tp) else { continue };
-            if start < end && !done.contains_key(tp) && target.of(tp).is_some_and(|(start, end)| start < end) {
+            if start < end && !noted.contains_key(tp) && target.of(tp).is_some_and(|(start, end)| start < end) {
                 added.insert(tp.topic.as_str());
             }
-            let at = done.get(tp).map_or(start, |committed| committed.offset.clamp(start, end));
+            // Of a target that was just made the source's start is noted as 0, wherever it lies.
+            if let Some((at, _)) = noted.get(tp).filter(|(_, trail)| *trail != Trail::default()) {
+                place::tell_skipped(self.talk, tp, *at..start, None);
+            }
+            let at = noted.get(tp).map_or(start, |(at, _)| (*at).clamp(start, end));
             total += (end - at).get();
             if follow || at < end {
                 positions.push((tp.clone(), Position::At(at), (!follow).then_some(end)));
@@ -342,8 +344,22 @@ impl Mirror {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
             self.talk.note(format!("the target has records already, and gets all of the source's after them: {names}"));
         }
-        let noted = done.into_iter().map(|(tp, committed)| (tp, (committed.offset, Trail::decode(&committed.metadata)))).collect();
         Ok(Begin { positions, noted, total })
+    }
+
+    /// What earlier runs noted of these partitions, as far as it is true of the topics that have their names now, on both sides.
+    fn noted(&self, tps: &[TopicPartition], target: &mut Ends) -> anyhow::Result<Settled> {
+        let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
+        let mut noted: Settled = committed.into_iter().map(|(tp, at)| (tp, (at.offset, Trail::decode(&at.metadata)))).collect();
+        let is_same =
+            |then: Option<TopicId>, side, tp: &TopicPartition| then.zip(id_of(side, &tp.topic)).is_none_or(|(then, now)| then == now);
+        noted.retain(|tp, (_, trail)| is_same(trail.topic, &self.from, tp) && is_same(trail.target, &self.to, tp));
+        // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
+        noted.retain(|tp, (_, trail)| target.of(tp).is_none_or(|(_, end)| trail.end_min() <= end));
+        match target.failed.drain(..).find(|(tp, _)| noted.get(tp).is_some_and(|(_, trail)| trail.target.is_none())) {
+            Some((tp, error)) => Err(error).with_context(|| format!("where {tp} ends in the target")),
+            None => Ok(noted),
+        }
     }
 
     /// Topics that were made, and partitions that were added, since it began are taken in.
@@ -380,36 +396,29 @@ impl Mirror {
         let Begin { positions, noted, total } = self.begin(topics, &BTreeSet::new(), follow)?;
         let trails = noted.iter().map(|(tp, (_, trail))| (tp.clone(), trail.clone())).collect();
         let mut stop = self.from.enter(Stop::install)?;
-        let mut relay = Relay::new(&self.from, &self.to, &routes(topics), trails, None)?;
+        let mut relay = Relay::new(&self.from, &self.to, &routes(topics), trails, None, self.talk)?;
         relay.read(&positions)?;
         let began = Instant::now();
         let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(total)?), Unit::Records);
         let mut settled = noted;
-        let mut moved = BTreeSet::new();
+        let (mut moved, mut is_behind) = (BTreeSet::new(), false);
         let pumped = loop {
             let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
             let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
             // Or each try to get past the failure would store again what came since the last commit.
             let pumped = pumped.inspect_err(|_| drop(self.commit(&relay.salvage())))?;
-            let mut gone = relay.take_gone();
-            settled.retain(|tp, _| !gone.contains(&tp.topic));
-            gone.extend(self.commit(&settled)?);
-            if let Some(topic) = gone.first() {
-                if !follow {
-                    return Err(deleted(topic).into());
+            let checked = self.checkpoint(&mut relay, &mut settled, &mut moved, later.filter(|_| pumped == Pumped::Time));
+            match checked {
+                // Records go on for as long as they can, and the next checkpoint makes up for this one.
+                Err(error) if pumped == Pumped::Time && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
+                    if !std::mem::replace(&mut is_behind, true) {
+                        self.talk.warn(format!("{error:#}; it is tried again"));
+                    }
                 }
-                relay.leave(&gone);
-                self.forget_settings(|topic| gone.contains(topic));
-                settled.retain(|tp, _| !gone.contains(&tp.topic));
-                let names: Vec<&str> = gone.iter().map(TopicName::as_str).collect();
-                self.talk.note(format!("deleted in the source: {}", names.join(", ")));
+                checked => is_behind = checked.map(|()| false)?,
             }
-            moved.extend(self.move_groups(&settled)?);
-            match (pumped, later) {
-                // Another broker may still show what was deleted a moment ago.
-                (Pumped::Time, Some(later)) if gone.is_empty() => self.take_in(&mut relay, later)?,
-                (Pumped::Time, _) => {}
-                (Pumped::Done | Pumped::Stopped, _) => break pumped,
+            if pumped != Pumped::Time {
+                break pumped;
             }
         };
         progress.clear();
@@ -420,6 +429,47 @@ impl Mirror {
         });
         self.done(relay.stored(), relay.bytes, moved.len(), began.elapsed().as_secs_f64(), cut.as_ref())?;
         if cut.is_none() && self.refused.borrow().is_empty() { Ok(()) } else { Err(Silent(FAILED).into()) }
+    }
+
+    /// Notes what is settled, lets go of topics that are gone, moves groups and, with `later`, takes new topics in.
+    fn checkpoint(
+        &self,
+        relay: &mut Relay<'_>,
+        settled: &mut Settled,
+        moved: &mut BTreeSet<String>,
+        later: Option<Later<'_>>,
+    ) -> anyhow::Result<()> {
+        let remade = |topic: &TopicName| target_remade(topic).hint("the same command mirrors it from its start");
+        let gone = relay.take_gone();
+        let mut has_left = self.leave(relay, settled, &gone, "deleted in the source", deleted)?;
+        has_left |= self.leave(relay, settled, &relay.with_remade_target(), "made again in the target, and mirrored anew", remade)?;
+        has_left |= self.leave(relay, settled, &self.commit(settled)?, "deleted in the source", deleted)?;
+        let groups = self.move_groups(settled, moved);
+        // Another broker may still show what was deleted a moment ago.
+        later.filter(|_| !has_left).map_or(Ok(()), |later| self.take_in(relay, later))?;
+        groups
+    }
+
+    /// Who follows reads these topics no more, until they are taken in again, and says `why`; others fail. Gives whether there were any.
+    fn leave(
+        &self,
+        relay: &mut Relay<'_>,
+        settled: &mut Settled,
+        topics: &BTreeSet<TopicName>,
+        why: &str,
+        failure: impl Fn(&TopicName) -> Failure,
+    ) -> Result<bool, Failure> {
+        let Some(first) = topics.first() else { return Ok(false) };
+        settled.retain(|tp, _| !topics.contains(&tp.topic));
+        if !self.follows {
+            // The other topics are not to come twice for it.
+            drop(self.commit(settled));
+            return Err(failure(first));
+        }
+        relay.leave(topics);
+        self.forget_settings(|topic| topics.contains(topic));
+        self.talk.note(format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
+        Ok(true)
     }
 
     fn done(&self, records: u64, bytes: u64, groups: usize, seconds: f64, cut: Option<&Failure>) -> anyhow::Result<()> {
@@ -464,22 +514,21 @@ impl Mirror {
         Ok(gone)
     }
 
-    /// Groups of the source stand in the target where they stand in the source. Gives those that were moved.
-    fn move_groups(&self, settled: &Settled) -> anyhow::Result<BTreeSet<String>> {
-        let mut moved = BTreeSet::new();
+    /// Groups of the source stand in the target where they stand in the source. Those that were moved are added to `moved`. A broker that
+    /// does not answer is a failure, after all was done that can be without it.
+    fn move_groups(&self, settled: &Settled, moved: &mut BTreeSet<String>) -> anyhow::Result<()> {
         if self.groups.is_empty() || settled.is_empty() {
-            return Ok(moved);
+            return Ok(());
         }
         let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
         let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
-        if let Some((_, error)) = failed.pop_first() {
-            return Err(error).context("the groups of the source");
-        }
+        let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
         let all: BTreeSet<String> = listed.into_iter().map(|listing| listing.group).collect();
         let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
         let fits = |group: &&String| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
-        let ends = Ends::read(&self.to, &tps)?;
+        let mut ends = Ends::read(&self.to, &tps)?;
+        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
         for group in all.iter().filter(fits) {
             let committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
             if committed.is_empty() {
@@ -488,6 +537,9 @@ impl Mirror {
             let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
             let mut offsets = Vec::new();
             for (tp, committed) in committed {
+                if let Some(error) = unknown.remove(&tp) {
+                    whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
+                }
                 let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
                 // What it has read there already would come to it again. A position that no record can have is not one of its own.
                 let there = there.get(&tp).filter(|there| there.offset <= end);
@@ -519,6 +571,6 @@ impl Mirror {
             }
             moved.insert(group.clone());
         }
-        Ok(moved)
+        whole
     }
 }

@@ -1,10 +1,12 @@
 //! From a position as it was typed to an offset in each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use klog::client::{ClientError, Consumer, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
+use crate::output::Talk;
 use crate::session::Session;
 use crate::text::offsets::Edge;
 
@@ -74,6 +76,14 @@ impl Ends {
     /// Every partition that answered.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.known.keys()
+    }
+}
+
+/// Tells of offsets that were to be read, before `end` where there is one, and are passed over because the first of them is gone.
+pub fn tell_skipped(talk: Talk, tp: &TopicPartition, skipped: Range<Offset>, end: Option<Offset>) {
+    let (first, behind) = (skipped.start, end.map_or(skipped.end, |end| end.min(skipped.end)));
+    if first < behind {
+        talk.warn(format!("{tp}: offsets {first} to {} are left out: the log was trimmed before they were read", behind.get() - 1));
     }
 }
 

@@ -1,12 +1,13 @@
 //! Consumer groups: who is in them and where they are.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Each, by_topic};
+use super::{Admin, ClientError, Each, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
 use crate::client::{Client, GroupProtocol, Topics};
@@ -19,7 +20,7 @@ use crate::wire::api::k09_offset_fetch::{
 };
 use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
-use crate::wire::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
+use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup as ListedGroup};
 use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
 use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic};
 use crate::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
@@ -214,15 +215,17 @@ impl Client {
     }
 }
 
-/// The groups that a broker coordinates. One that still reads them is asked again, for as long as there is patience.
+/// The groups that a broker coordinates. One that still reads them, or whose answer got lost, is asked again, for as long as there is patience.
 async fn groups_of(client: Client, broker: BrokerId, patience: Duration) -> Result<Vec<ListedGroup>, ClientError> {
     let until = Instant::now() + patience;
     loop {
         let left = until.saturating_duration_since(Instant::now());
-        let response = Admin::ask(client.clone(), broker, ListGroupsRequest::default(), left).await?;
-        match ClientError::check(|| format!("broker {broker}"), response.error_code, None) {
-            Ok(()) => return Ok(response.groups),
-            Err(error) if error.is_retriable() && client.config().retry_backoff < left => {
+        let answered = Admin::ask(client.clone(), broker, ListGroupsRequest::default(), left).await;
+        let checked =
+            |response: ListGroupsResponse| ClientError::check(|| format!("broker {broker}"), response.error_code, None).map(|()| response);
+        match answered.and_then(checked) {
+            Ok(response) => return Ok(response.groups),
+            Err(error) if error.is_retriable() && !error.is_connecting() && Instant::now() + client.config().retry_backoff < until => {
                 tokio::time::sleep(client.config().retry_backoff).await;
             }
             Err(error) => return Err(error),
@@ -357,8 +360,10 @@ impl Admin {
         for group in groups {
             let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
             let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| r.results.first().map_or(0, |g| g.error_code);
-            let done = self.client.at_coordinator(group, &request, code).await;
-            each.push((group.clone(), done.and_then(|response| ClientError::check(|| subject(group), code(&response), None))));
+            let (of, unsure) = (Coordinated::Group(group.clone()), AtomicBool::new(false));
+            let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
+            let done = done.and_then(|response| ClientError::check(|| subject(group), code(&response), None));
+            each.push((group.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::GroupIdNotFound)));
         }
         Ok(each)
     }

@@ -25,6 +25,7 @@ pub use reassign::Reassignment;
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::{Client, ClientError};
@@ -74,10 +75,21 @@ impl Admin {
 
     /// A request to the controller. When it moved, the next try asks where to.
     async fn to_controller<R: Request>(&self, request: &R, moved: impl Fn(&R::Response) -> bool) -> Result<R::Response, ClientError> {
+        Ok(self.to_controller_unsure(request, moved).await?.0)
+    }
+
+    /// The same, and whether the answer to an earlier try got lost: that one may have done what this one is refused for.
+    async fn to_controller_unsure<R: Request>(
+        &self,
+        request: &R,
+        moved: impl Fn(&R::Response) -> bool,
+    ) -> Result<(R::Response, bool), ClientError> {
+        let unsure = AtomicBool::new(false);
         self.client
             .retry(R::KEY.name(), async || {
                 let called = self.client.call_controller(request).await;
-                if called.as_ref().is_err_and(ClientError::is_retriable) {
+                if let Some(error) = called.as_ref().err().filter(|error| error.is_retriable()) {
+                    unsure.fetch_or(!error.is_connecting(), Ordering::Relaxed);
                     // The controller that we know may be gone, and another in its place.
                     self.client.ask_metadata(super::Topics::None, false).await?;
                 }
@@ -86,7 +98,7 @@ impl Admin {
                     self.client.ask_metadata(super::Topics::None, false).await?;
                     return Err(ClientError::broker(R::KEY.name(), ErrorCode::NotController, None));
                 }
-                Ok(response)
+                Ok((response, unsure.load(Ordering::Relaxed)))
             })
             .await
     }
@@ -95,6 +107,11 @@ impl Admin {
 /// Whether a code says that the controller is elsewhere.
 fn is_moved(code: i16) -> bool {
     ErrorCode::from(code) == ErrorCode::NotController
+}
+
+/// What became of a deletion. After a try whose answer got lost, to be told that it is `missing` is what was asked for.
+fn gone_anyway(done: Result<(), ClientError>, unsure: bool, missing: ErrorCode) -> Result<(), ClientError> {
+    done.or_else(|error| if unsure && error.code() == Some(missing) { Ok(()) } else { Err(error) })
 }
 
 /// Groups what is asked of each partition by topic, in order.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, ClientError, Each, is_moved};
+use super::{Admin, ClientError, Each, gone_anyway, is_moved};
 use crate::types::{BrokerId, TopicId, TopicName, Uuid};
 use crate::wire::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic, ResponseTopic as CreatedOnWire,
@@ -42,7 +42,14 @@ impl Admin {
     pub async fn create_topics(&self, topics: &[NewTopic], validate_only: bool) -> Result<Each<String, CreatedTopic>, ClientError> {
         let request =
             CreateTopicsRequest { topics: topics.iter().map(create_on_wire).collect(), timeout_ms: self.timeout_ms(), validate_only };
-        let response = self.to_controller(&request, |r| r.topics.iter().any(|topic| is_moved(topic.error_code))).await?;
+        let (mut response, unsure) =
+            self.to_controller_unsure(&request, |r| r.topics.iter().any(|topic| is_moved(topic.error_code))).await?;
+        // Nothing tells whose it is: one that was there before may be quite another.
+        for topic in
+            response.topics.iter_mut().filter(|topic| unsure && !validate_only && topic.error_code == ErrorCode::TopicAlreadyExists.code())
+        {
+            topic.error_message = Some("it exists, and may have been made just now: the answer to the first try got lost".to_owned());
+        }
         let mut answers: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect();
         let each = topics.iter().map(|topic| (topic.name.clone(), created(&topic.name, answers.remove(&topic.name))));
         Ok(each.collect())
@@ -56,7 +63,8 @@ impl Admin {
             topic_names: names,
             timeout_ms: self.timeout_ms(),
         };
-        let response = self.to_controller(&request, |r| r.responses.iter().any(|topic| is_moved(topic.error_code))).await?;
+        let (response, unsure) =
+            self.to_controller_unsure(&request, |r| r.responses.iter().any(|topic| is_moved(topic.error_code))).await?;
         let mut each = Vec::new();
         for name in topics {
             let answer = response.responses.iter().find(|topic| topic.name.as_deref() == Some(name.as_str()));
@@ -64,7 +72,7 @@ impl Admin {
                 Some(topic) => ClientError::check(|| subject(name.as_str()), topic.error_code, topic.error_message.clone()),
                 None => Err(unanswered(name.as_str())),
             };
-            each.push((name.clone(), done));
+            each.push((name.clone(), gone_anyway(done, unsure, ErrorCode::UnknownTopicOrPartition)));
         }
         self.client.update(|cluster| cluster.topics.retain(|name, _| !topics.contains(name)));
         Ok(each)
@@ -83,8 +91,15 @@ impl Admin {
         let assignments: Vec<GrowAssignment> = assignment.iter().map(|brokers| GrowAssignment { broker_ids: ids(brokers) }).collect();
         let grown = GrowTopic { name: topic.as_str().to_owned(), count, assignments: (!assignments.is_empty()).then_some(assignments) };
         let request = CreatePartitionsRequest { topics: vec![grown], timeout_ms: self.timeout_ms(), validate_only };
-        let response = self.to_controller(&request, |r| r.results.iter().any(|topic| is_moved(topic.error_code))).await?;
+        let (response, unsure) = self.to_controller_unsure(&request, |r| r.results.iter().any(|topic| is_moved(topic.error_code))).await?;
         let answer = response.results.into_iter().next().ok_or_else(|| unanswered(topic.as_str()))?;
+        if unsure && !validate_only && answer.error_code == ErrorCode::InvalidPartitions.code() {
+            // It has at least so many, as all brokers will know soon.
+            let count = usize::try_from(count).unwrap_or_default();
+            if self.client.topic_made(topic, count).await?.partitions.len() == count {
+                return Ok(());
+            }
+        }
         ClientError::check(|| subject(topic.as_str()), answer.error_code, answer.error_message)
     }
 }

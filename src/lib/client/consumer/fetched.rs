@@ -2,7 +2,7 @@
 //! Owns what of a batch is shown (position, control records, aborted transactions); must never know sockets or sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
 
@@ -122,6 +122,11 @@ impl Fetched {
     /// Where reading goes on after these records: past markers and aborted records too. It may lie ahead though no record is shown.
     pub fn next_offset(&self) -> Offset {
         self.next
+    }
+
+    /// The offsets that were passed over, where the place to read from was gone and `auto.offset.reset` has chosen a later one.
+    pub fn skipped(&self) -> Option<Range<Offset>> {
+        (self.records.is_empty() && self.from < self.next).then_some(self.from..self.next)
     }
 
     /// Where the partition stood.

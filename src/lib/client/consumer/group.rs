@@ -44,6 +44,23 @@ impl Wanted {
     }
 }
 
+/// Notes that the coordinator was asked in vain once more, and waits before it is looked for anew.
+pub(super) async fn back_off(client: &Client, board: &Board, group: &str, error: ClientError, failures: &mut u32) {
+    client.forget_coordinator(group);
+    let is_unanswered = error.code().is_none();
+    {
+        let trouble = &mut board.state().group_trouble;
+        *trouble = Some((trouble.take().map_or_else(Instant::now, |(since, _)| since), error));
+    }
+    if is_unanswered {
+        // The coordinator may be gone for good: learn who is there.
+        let _ = client.ask_metadata(Topics::None, false).await;
+    }
+    let wait = backoff(client.config().retry_backoff, client.config().retry_backoff_max, *failures);
+    *failures = failures.saturating_add(1);
+    tokio::time::sleep(wait).await;
+}
+
 /// After so many heartbeats without a rebalance nobody gives anything up for us.
 const QUIET_HEARTBEATS: u32 = 2;
 
@@ -105,7 +122,7 @@ impl Group {
         loop {
             let step = match self.join().await {
                 Ok(()) => {
-                    self.failures = 0;
+                    (self.failures, self.board.state().group_trouble) = (0, None);
                     self.stay().await
                 }
                 Err(step) => step,
@@ -122,15 +139,7 @@ impl Group {
                     self.board.is_back().await;
                 }
                 Step::Retry(error) => {
-                    self.client.forget_coordinator(&self.group);
-                    if error.code().is_none() {
-                        // The coordinator may be gone for good: learn who is there.
-                        let _ = self.client.ask_metadata(Topics::None, false).await;
-                    }
-                    let config = self.client.config();
-                    let wait = backoff(config.retry_backoff, config.retry_backoff_max, self.failures);
-                    self.failures = self.failures.saturating_add(1);
-                    tokio::time::sleep(wait).await;
+                    back_off(&self.client, &self.board, &self.group, error, &mut self.failures).await;
                 }
             }
         }

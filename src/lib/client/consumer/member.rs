@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::group::Wanted;
+use super::group::{Wanted, back_off};
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
-use crate::client::{Client, ClientError, Lane, Target, Topics, backoff};
+use crate::client::{Client, ClientError, Lane, Target, Topics};
 use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseTopicPartition,
@@ -110,15 +110,7 @@ impl Member {
                 }
                 Step::Retry(error) => {
                     self.unheard = true;
-                    self.client.forget_coordinator(&self.group);
-                    if error.code().is_none() {
-                        // The coordinator may be gone for good: learn who is there.
-                        let _ = self.client.ask_metadata(Topics::None, false).await;
-                    }
-                    let config = self.client.config();
-                    let wait = backoff(config.retry_backoff, config.retry_backoff_max, self.failures);
-                    self.failures = self.failures.saturating_add(1);
-                    tokio::time::sleep(wait).await;
+                    back_off(&self.client, &self.board, &self.group, error, &mut self.failures).await;
                 }
             }
         }
@@ -132,7 +124,7 @@ impl Member {
             return Err(Step::Outside);
         }
         self.heartbeat(Say::Alive).await?;
-        self.failures = 0;
+        (self.failures, self.board.state().group_trouble) = (0, None);
         match self.target.take() {
             Some(target) => self.take_over(target).await,
             None => {

@@ -104,6 +104,11 @@ impl Consumer {
         self.board.state().unreachable.clone().map(|tried| ClientError::NoBroker { tried })
     }
 
+    /// For how long the group's coordinator has been asked in vain, and why, where that is so now. It is tried on for as long as it takes.
+    pub fn group_trouble(&self) -> Option<(Duration, ClientError)> {
+        self.board.state().group_trouble.as_ref().map(|(since, error)| (since.elapsed(), error.again()))
+    }
+
     /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet. Not while it cannot be read. For who
     /// merges partitions by time (as KIP-695 does).
     pub fn is_behind(&self, tp: &TopicPartition) -> bool {

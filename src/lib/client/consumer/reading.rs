@@ -46,6 +46,8 @@ pub(super) struct State {
     pub(super) patience: Option<Duration>,
     /// Who was asked for metadata in vain, where nobody answered the last time.
     pub(super) unreachable: Option<Vec<Tried>>,
+    /// Since when the group's coordinator is asked in vain, and what came of the last try.
+    pub(super) group_trouble: Option<(Instant, ClientError)>,
     /// Who we are in the group, for commits.
     pub(super) membership: Membership,
     pub(super) last_poll: Instant,
@@ -129,6 +131,7 @@ impl Board {
             control_shown: false,
             patience: None,
             unreachable: None,
+            group_trouble: None,
             membership: Membership::default(),
             last_poll: Instant::now(),
             fatal: None,

@@ -61,7 +61,7 @@ impl Sender {
             if failure.is_retriable() || matches!(failure, ClientError::Closed(_)) {
                 self.again(&tp, batch, failure.again(), true);
             } else {
-                batch.unsure = self.identity != IdentityState::None;
+                (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
                 self.failed(&tp, batch, failure.again());
             }
         }
@@ -133,6 +133,7 @@ impl Sender {
     /// It goes again, unless it went often enough.
     fn again(&mut self, tp: &TopicPartition, mut batch: Batch, failure: ClientError, unsure: bool) {
         batch.attempts += 1;
+        batch.may_be_stored |= unsure;
         batch.unsure = unsure && self.identity != IdentityState::None;
         if self.accumulator.config.retries < batch.attempts {
             return self.failed(tp, batch, failure);

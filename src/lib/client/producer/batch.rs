@@ -34,6 +34,8 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// It was sent, and nobody has said whether it is stored: the answer never came, or leaves it open.
     pub(super) unsure: bool,
+    /// That was so after some try, with or without a sequence that has to stay for it.
+    pub(super) may_be_stored: bool,
     /// Why it did not get through so far.
     pub(super) failure: Option<ClientError>,
 }
@@ -47,7 +49,19 @@ impl Batch {
         }
         builder.set_producer(stamp(identity, sequence));
         let bytes = Bytes::from(builder.finish());
-        Batch { bytes, records_count, tags, waiters, opened, charged, sequence, attempts: 0, unsure: false, failure: None }
+        Batch {
+            bytes,
+            records_count,
+            tags,
+            waiters,
+            opened,
+            charged,
+            sequence,
+            attempts: 0,
+            unsure: false,
+            may_be_stored: false,
+            failure: None,
+        }
     }
 
     /// Gives it another identity or sequence.
@@ -95,7 +109,7 @@ impl Batch {
         let mut parts = Vec::new();
         for mut open in opens.into_iter().filter(|open| !open.builder.is_empty()) {
             open.charged = std::mem::take(&mut charged);
-            let part = Batch { attempts: self.attempts, ..Batch::seal(open, identity, sequence) };
+            let part = Batch { attempts: self.attempts, may_be_stored: self.may_be_stored, ..Batch::seal(open, identity, sequence) };
             sequence = part.next_sequence();
             parts.push(part);
         }
@@ -119,7 +133,7 @@ impl Batch {
             drop(waiter.send(own));
         }
         let failed = if outcome.is_err() { self.bytes.clone() } else { Bytes::new() };
-        tell(&Deliveries { tp: tp.clone(), tags: self.tags, outcome, failed });
+        tell(&Deliveries { tp: tp.clone(), tags: self.tags, outcome, failed, may_be_stored: self.may_be_stored });
         let buffer = self.bytes.try_into_mut().ok().map(Vec::from);
         accumulator.done(self.charged, buffer);
     }

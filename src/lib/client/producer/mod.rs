@@ -85,6 +85,7 @@ pub struct Deliveries {
     tags: Vec<(u64, u32)>,
     outcome: Result<Stored, ClientError>,
     failed: Bytes,
+    may_be_stored: bool,
 }
 
 /// Where records were stored.
@@ -399,6 +400,11 @@ impl Deliveries {
     /// What became of them, all alike.
     pub fn outcome(&self) -> Result<&Stored, &ClientError> {
         self.outcome.as_ref()
+    }
+
+    /// Of records that failed: whether a broker may have them all the same, for an answer got lost or left it open. Sent again, they may be there twice.
+    pub fn may_be_stored(&self) -> bool {
+        self.may_be_stored
     }
 
     /// The tags of the records, in the order of their offsets.

@@ -214,7 +214,7 @@ impl Reading<'_> {
         }
         let mut last_record = Instant::now();
         let (mut outside_since, mut outside_told) = (last_record, false);
-        let mut cut_off = false;
+        let (mut cut_off, mut reasons_told) = (false, BTreeSet::new());
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
         let mut full = false;
@@ -236,10 +236,15 @@ impl Reading<'_> {
                     // The time that a slow reader takes is no silence of the brokers.
                     last_record += began.elapsed();
                     let unreachable = self.consumer.unreachable();
-                    if let Some(error) = unreachable.as_ref().filter(|_| !cut_off && !plan.has_end()) {
-                        self.talk.warn(format!("{error}; records come when one is back"));
-                    }
                     cut_off = unreachable.is_some();
+                    // One that is back may be out of reach for another reason, such as its certificate.
+                    match unreachable.filter(|_| !plan.has_end()) {
+                        Some(error) if reasons_told.insert(error.to_string()) => {
+                            self.talk.warn(format!("{error}; records come when one is back"))
+                        }
+                        Some(_) => (),
+                        None => reasons_told.clear(),
+                    }
                     idle = true;
                 }
                 Some(event) => {
@@ -260,12 +265,16 @@ impl Reading<'_> {
             }
             if !self.in_group || plan.is_known() || !self.ours.is_empty() {
                 outside_since = Instant::now();
+            } else if let Some(error) = self.kept_out(plan) {
+                return Err(anyhow::Error::from(error).context("joining the group"));
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
                 last_record = Instant::now();
                 if !outside_told && TOLD_AFTER <= outside_since.elapsed() {
                     outside_told = true;
-                    self.talk.note("the group has given us nothing yet: it may wait for a member that is gone (klog group describe)");
+                    let why = self.consumer.group_trouble().map(|(_, error)| error.to_string());
+                    let why = why.as_deref().unwrap_or("it may wait for a member that is gone (klog group describe)");
+                    self.talk.note(format!("the group has given us nothing yet: {why}"));
                 }
             }
             // Who follows would take what is held for all that there is.
@@ -288,6 +297,12 @@ impl Reading<'_> {
             return Err(self.interrupted());
         }
         Ok(self.outcome())
+    }
+
+    /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end.
+    fn kept_out(&self, plan: &Plan) -> Option<ClientError> {
+        let (lasts, error) = self.consumer.group_trouble().filter(|_| plan.has_end())?;
+        (self.consumer.client().config().api_timeout <= lasts).then_some(error)
     }
 
     /// Whether more follows of what a partition had when it was first heard of: what a filter looks for may lie there, however long that takes.
@@ -321,6 +336,9 @@ impl Reading<'_> {
             if plan.has_end() && !plan.open().contains(fetched.tp()) {
                 self.consumer.pause(fetched.tp());
                 return Ok(false);
+            }
+            if let Some(skipped) = fetched.skipped() {
+                place::tell_skipped(self.talk, fetched.tp(), skipped, plan.end(fetched.tp()));
             }
         }
         match event {

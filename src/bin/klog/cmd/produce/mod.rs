@@ -68,10 +68,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     written?;
 
     let seconds = started.elapsed().as_secs_f64();
-    let (stored, failed) = (outcome.stored(), outcome.failed());
+    let (stored, failed, unsure) = (outcome.stored(), outcome.failed(), outcome.unsure());
     let rate = if 0.0 < seconds { stored as f64 / seconds } else { 0.0 };
     if talk.json {
         let mut object = json!({ "records": stored, "bytes": fed.bytes, "failed": failed, "seconds": seconds, "errors": outcome.errors() });
+        if 0 < unsure {
+            object["may_be_stored"] = json!(unsure);
+        }
         if let Some(transactions) = transactions {
             object["transactions"] = json!(transactions);
         }
@@ -82,7 +85,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             Some(1) => ", committed".to_owned(),
             Some(transactions) => format!(", committed in {transactions} transactions"),
         };
-        let lost = if failed == 0 { String::new() } else { format!(", {failed} not stored") };
+        let some = |count: u64, fate: &str| if count == 0 { String::new() } else { format!(", {count} {fate}") };
+        let lost = some(failed.saturating_sub(unsure), "not stored") + &some(unsure, "not acknowledged (they may be stored)");
         talk.note(format!(
             "{}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
             count_of(stored, "record"),

@@ -40,6 +40,8 @@ struct State {
     settled: u64,
     stored: u64,
     failed: u64,
+    /// Those of the failed ones that a broker may have all the same.
+    unsure: u64,
     told: u64,
     file: Option<BufWriter<File>>,
     /// The file of `--failed`, while it has what an earlier run left: that may be this run's input, through a pipe.
@@ -91,6 +93,7 @@ impl Outcome {
             settled: 0,
             stored: 0,
             failed: 0,
+            unsure: 0,
             told: 0,
             file: options.failed.as_ref().map(open).transpose()?,
             old,
@@ -121,7 +124,10 @@ impl Outcome {
                 }
             }
             Err(error) => {
-                let failure = exit::of_client(error, error.to_string());
+                // What a transaction has written goes with it.
+                let is_unsure = delivery.may_be_stored() && state.transaction.is_none();
+                state.unsure += if is_unsure { delivery.records_count() } else { 0 };
+                let failure = exit::of_client(error, format!("{error}{}", if is_unsure { "; it may be stored all the same" } else { "" }));
                 let mut first = None;
                 let TopicPartition { topic, partition } = delivery.tp();
                 delivery.failed(|tag, record| {
@@ -199,6 +205,11 @@ impl Outcome {
     /// How many were not.
     pub fn failed(&self) -> u64 {
         self.state().failed
+    }
+
+    /// How many of those may be, for all that is known.
+    pub fn unsure(&self) -> u64 {
+        self.state().unsure
     }
 
     /// Whether anything was told that went wrong.

@@ -14,9 +14,11 @@ use klog::client::{
     ClientError, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
     Position, Producer, TopicWriter,
 };
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
+use super::place;
 use crate::exit::Failure;
+use crate::output::Talk;
 use crate::session::{LEADERLESS_MAX, Session};
 use crate::signals::Stop;
 use trail::Trail;
@@ -62,8 +64,8 @@ pub struct Relay<'a> {
     consumer: Consumer,
     producer: Producer,
     writers: BTreeMap<TopicName, (TopicWriter, Route)>,
-    /// The [`target_note`] of each source topic, as it was when that was taken in.
-    notes: BTreeMap<TopicName, String>,
+    /// Which topic the target of each source was when that was taken in, where brokers say it.
+    targets: BTreeMap<TopicName, Option<TopicId>>,
     ledger: Arc<Mutex<Ledger>>,
     /// What is read, and where that ends, where it does.
     ends: BTreeMap<TopicPartition, Option<Offset>>,
@@ -78,6 +80,7 @@ pub struct Relay<'a> {
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
+    talk: Talk,
 }
 
 impl<'a> Relay<'a> {
@@ -90,6 +93,7 @@ impl<'a> Relay<'a> {
         routes: &BTreeMap<TopicName, Route>,
         trails: BTreeMap<TopicPartition, Trail>,
         txn: Option<&str>,
+        talk: Talk,
     ) -> anyhow::Result<Relay<'a>> {
         let ledger = Arc::new(Mutex::new(Ledger { trails, ..Ledger::default() }));
         let shared = Arc::clone(&ledger);
@@ -98,8 +102,7 @@ impl<'a> Relay<'a> {
             Some(id) => to.wait(Producer::transactional(&to.client, id, take))?,
             None => to.enter(|| Producer::gapless(&to.client, take)),
         };
-        let mut consumer = from.enter(|| Consumer::new(&from.client));
-        consumer.give_up_after(Some(LEADERLESS_MAX));
+        let consumer = from.enter(|| Consumer::new(&from.client));
         if txn.is_some() {
             to.wait(producer.begin())?;
         }
@@ -109,7 +112,7 @@ impl<'a> Relay<'a> {
             consumer,
             producer,
             writers: BTreeMap::new(),
-            notes: BTreeMap::new(),
+            targets: BTreeMap::new(),
             ledger,
             ends: BTreeMap::new(),
             open: BTreeSet::new(),
@@ -118,6 +121,7 @@ impl<'a> Relay<'a> {
             bytes: 0,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
+            talk,
         };
         relay.lead(routes)?;
         Ok(relay)
@@ -127,7 +131,7 @@ impl<'a> Relay<'a> {
     pub fn lead(&mut self, routes: &BTreeMap<TopicName, Route>) -> anyhow::Result<()> {
         for (topic, route) in routes {
             self.writers.insert(topic.clone(), (self.to.wait(self.producer.topic(&route.to))?, route.clone()));
-            self.notes.insert(topic.clone(), target_note(self.to, &route.to));
+            self.targets.insert(topic.clone(), id_of(self.to, &route.to));
         }
         Ok(())
     }
@@ -135,6 +139,8 @@ impl<'a> Relay<'a> {
     /// Says what to read, beside what is read already: from where, and up to where.
     pub fn read(&mut self, positions: &[(TopicPartition, Position, Option<Offset>)]) -> anyhow::Result<()> {
         let assigned: Vec<(TopicPartition, Position)> = positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
+        let held = self.consumer.assignment();
+        self.from.wait(self.consumer.assign_more(&assigned))?;
         for (tp, _, end) in positions {
             self.open.insert(tp.clone());
             self.ends.insert(tp.clone(), *end);
@@ -144,8 +150,8 @@ impl<'a> Relay<'a> {
                 lock(&self.ledger).sources.insert(target, tp.clone());
             }
         }
-        let held = self.consumer.assignment();
-        self.from.wait(self.consumer.assign_more(&assigned))?;
+        // Whoever follows waits for as long as it takes.
+        self.consumer.give_up_after((!self.follows).then_some(LEADERLESS_MAX));
         // Those of a topic that was left and came again. Where its earlier records went says nothing of these.
         for (tp, position) in assigned.iter().filter(|(tp, _)| held.contains(tp)) {
             lock(&self.ledger).trails.remove(tp);
@@ -230,6 +236,9 @@ impl<'a> Relay<'a> {
         let tp = fetched.tp();
         let end = self.end(tp);
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
+        if let Some(skipped) = fetched.skipped() {
+            place::tell_skipped(self.talk, tp, skipped, end);
+        }
         let mut bytes = 0;
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
@@ -253,6 +262,19 @@ impl<'a> Relay<'a> {
     /// Topics that were deleted while they were followed, each told once.
     pub fn take_gone(&mut self) -> BTreeSet<TopicName> {
         std::mem::take(&mut self.gone)
+    }
+
+    /// Topics that are read, and whose target was deleted and made again: it lacks what the one before has got.
+    pub fn with_remade_target(&self) -> BTreeSet<TopicName> {
+        let is_remade = |topic: &&TopicName| {
+            let now = self.writers.get(*topic).and_then(|(_, route)| id_of(self.to, &route.to));
+            self.target(topic).zip(now).is_some_and(|(then, now)| then != now)
+        };
+        self.ends.keys().map(|tp| &tp.topic).collect::<BTreeSet<_>>().into_iter().filter(is_remade).cloned().collect()
+    }
+
+    fn target(&self, source: &TopicName) -> Option<TopicId> {
+        self.targets.get(source).copied().flatten()
     }
 
     /// Reads these topics no more, until they are to be read again. What was read ahead of them is still stored.
@@ -288,7 +310,9 @@ impl<'a> Relay<'a> {
         drop(ledger);
         if let Some(group) = &self.positions {
             // Each position says for which target it holds.
-            let target = |tp: &TopicPartition| self.notes.get(&tp.topic).cloned().unwrap_or_default();
+            let target = |tp: &TopicPartition| {
+                self.writers.get(&tp.topic).map(|(_, route)| target_note(&route.to, self.target(&tp.topic))).unwrap_or_default()
+            };
             let committed = |tp, at| CommittedOffset { metadata: target(tp), ..CommittedOffset::at(at) };
             let offsets: Vec<_> = settled.iter().map(|(tp, (at, _))| (tp.clone(), committed(tp, *at))).collect();
             self.to.wait(async {
@@ -313,10 +337,10 @@ impl<'a> Relay<'a> {
         trails.filter_map(|(tp, trail)| Some((tp, (trail.source_end()?, trail)))).collect()
     }
 
-    /// It names its source: what is committed goes by name, and that may be another topic's by then.
+    /// It names both sides: what is committed goes by name, and that may be another topic's by then.
     fn trail(&self, ledger: &Ledger, tp: &TopicPartition) -> Trail {
         let mut trail = ledger.trails.get(tp).cloned().unwrap_or_default();
-        trail.topic = self.consumer.topic_id(tp);
+        (trail.topic, trail.target) = (self.consumer.topic_id(tp), self.target(&tp.topic));
         trail
     }
 
@@ -333,9 +357,18 @@ impl<'a> Relay<'a> {
 }
 
 /// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.
-pub fn target_note(to: &Session, topic: &TopicName) -> String {
-    let id = to.client.cluster().topics.get(topic).and_then(|known| known.id);
+pub fn target_note(topic: &TopicName, id: Option<TopicId>) -> String {
     id.map_or_else(|| topic.to_string(), |id| format!("{topic} {id}"))
+}
+
+/// Which topic has this name, as far as that was heard.
+pub fn id_of(session: &Session, topic: &TopicName) -> Option<TopicId> {
+    session.client.cluster().topics.get(topic)?.id
+}
+
+/// What a run fails with that has lost its target.
+pub fn target_remade(topic: &TopicName) -> Failure {
+    Failure::failed("topic_remade", format!("the target '{topic}' was deleted and made again meanwhile: it lacks what came before"))
 }
 
 fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), Failure> {
@@ -375,13 +408,14 @@ impl Ledger {
         };
         if self.failure.is_none() {
             let first = deliveries.tags().next().unwrap_or_default();
-            self.failure = Some(failure(deliveries.tp(), first, error));
+            self.failure = Some(failure(deliveries, first, error));
         }
     }
 }
 
-fn failure(target: &TopicPartition, offset: u64, error: &ClientError) -> Failure {
-    crate::exit::of_client(error, format!("{target}: the record of offset {offset} was not stored: {error}"))
+fn failure(deliveries: &Deliveries, offset: u64, error: &ClientError) -> Failure {
+    let fate = if deliveries.may_be_stored() { "may not be stored" } else { "was not stored" };
+    crate::exit::of_client(error, format!("{}: the record of offset {offset} {fate}: {error}", deliveries.tp()))
 }
 
 fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {

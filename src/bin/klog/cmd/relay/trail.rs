@@ -19,6 +19,8 @@ pub struct Trail {
     cut: bool,
     /// The source, of all topics that had its name, where that is known.
     pub topic: Option<TopicId>,
+    /// The same of the target.
+    pub target: Option<TopicId>,
 }
 
 impl Trail {
@@ -62,10 +64,11 @@ impl Trail {
         self.last.map(|(source, _)| source.next())
     }
 
-    /// As text of at most `bytes_max`: the source and a space, the newest points, and the newest record as one more.
+    /// As text of at most `bytes_max`: `SOURCE>TARGET` and a space, the newest points, and the newest record as one more.
     pub fn encode(&self, bytes_max: usize) -> String {
         let mut kept: VecDeque<String> = VecDeque::new();
-        let topic = self.topic.map(|id| format!("{id} ")).unwrap_or_default();
+        let id = |id: Option<TopicId>| id.map(|id| id.to_string()).unwrap_or_default();
+        let topic = self.topic.or(self.target).map(|_| format!("{}>{} ", id(self.topic), id(self.target))).unwrap_or_default();
         let mut len = topic.len() + 1;
         let last = self.last.as_ref().filter(|last| self.points.back() != Some(*last));
         for (source, target) in last.into_iter().chain(self.points.iter().rev()) {
@@ -83,7 +86,9 @@ impl Trail {
 
     /// Reads what [`Trail::encode`] wrote; anything else is a way that is not known.
     pub fn decode(text: &str) -> Trail {
-        let (topic, text) = text.split_once(' ').map_or((None, text), |(id, text)| (TopicId::parse(id), text));
+        let (ids, text) = text.split_once(' ').unwrap_or(("", text));
+        // Earlier versions noted the source alone.
+        let (topic, target) = ids.split_once('>').unwrap_or((ids, ""));
         let (cut, list) = match text.strip_prefix('^') {
             Some(list) => (false, list),
             None => (true, text),
@@ -92,7 +97,7 @@ impl Trail {
         let point = |text: &str| text.split_once(':').and_then(|(source, target)| Some((offset(source)?, offset(target)?)));
         let points: Option<Vec<(Offset, Offset)>> = list.split(',').filter(|text| !text.is_empty()).map(point).collect();
         let Some(points) = points else { return Trail::cut() };
-        let mut trail = Trail { cut, topic, ..Trail::default() };
+        let mut trail = Trail { cut, topic: TopicId::parse(topic), target: TopicId::parse(target), ..Trail::default() };
         // The last may be no change of the distance, and is no point then.
         points.into_iter().for_each(|(source, target)| trail.note(source, target));
         trail

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, target_note};
+use crate::cmd::relay::{Pumped, Relay, Route, id_of, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -37,7 +37,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let txn = text(matches, "txn");
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
-    let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
+    let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
+    let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from)
+        || (earlier.is_some() && is_just_made(&session, &to, count)?);
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
@@ -55,7 +57,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             there.partitions.len()
         }
         None => {
-            let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
             let mut new = like(&session, &source)?;
             new.name = to.to_string();
             new.partitions = Some(count);
@@ -77,13 +78,16 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let tps = place::partitions_of(&session, from.as_str(), None)?;
     let mut stop = session.enter(Stop::install)?;
-    let mut relay = Relay::new(&session, &session, &routes, BTreeMap::new(), txn)?;
+    let mut relay = Relay::new(&session, &session, &routes, BTreeMap::new(), txn, talk)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
     let isolation: Isolation = session.client.config().consumer.isolation;
     let mut ends = Ends::read_as(&session, &tps, isolation)?;
     if let Some((_, error)) = ends.failed.pop() {
         return Err(error.into());
+    }
+    for (tp, committed) in &before {
+        ends.of(tp).into_iter().for_each(|(start, _)| place::tell_skipped(talk, tp, committed.offset..start, None));
     }
     // A position beyond the end is one of a topic that was made anew.
     let begin = |tp: &TopicPartition, start: Offset, end: Offset| {
@@ -111,6 +115,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     };
     progress.clear();
+    if !relay.with_remade_target().is_empty() {
+        return Err(target_remade(&to).into());
+    }
     let cut = (pumped != Pumped::Done).then(|| {
         let failure = Failure::interrupted(format!("a signal came before the end of {from}: not everything was copied"));
         if txn.is_some() { failure.hint("the same command goes on from there") } else { failure }
@@ -118,11 +125,18 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
 }
 
+/// Whether a topic is as a run leaves it that ends between making it and its first commit: with so many partitions, and never written to.
+fn is_just_made(session: &Session, topic: &TopicName, partitions_count: i32) -> anyhow::Result<bool> {
+    let tps = place::partitions_of(session, topic.as_str(), None)?;
+    let ends = Ends::read(session, &tps)?;
+    Ok(i32::try_from(tps.len()) == Ok(partitions_count) && tps.iter().all(|tp| ends.of(tp).is_some_and(|(_, end)| end == Offset::ZERO)))
+}
+
 /// How far the runs with this transactional id came on their way to this target.
 fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
     let Some(id) = id else { return Ok(BTreeMap::new()) };
     let mut positions = session.wait(session.client.admin().group_offsets(id, None))?;
-    let note = target_note(session, to);
+    let note = target_note(to, id_of(session, to));
     // Earlier versions noted the name alone.
     positions.retain(|_, committed| [note.as_str(), to.as_str()].contains(&committed.metadata.as_str()));
     Ok(positions)

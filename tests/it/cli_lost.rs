@@ -1,0 +1,99 @@
+//! Verbs whose answers get lost on the way, and whose records go before they are read: what they say then is true.
+
+use klog::wire::api::ApiKey;
+
+use crate::between::Watched;
+use crate::cli_records::{check, klog, lines, ok};
+use crate::support::Node;
+
+/// Exit code and stderr of `klog` with these words, which reaches the node by the watched way.
+fn through(watched: &Watched, words: &str, input: &[u8]) -> (Option<i32>, String) {
+    // The address that the node gives leads there.
+    let output = klog(&watched.node, &words.split(' ').collect::<Vec<_>>(), input);
+    assert!(watched.is_over(), "{words}");
+    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+#[test]
+fn what_the_first_try_did_is_no_failure_of_the_second() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    check(&watched.node, &["consume", "t", "-g", "g", "-c", "1"], "x\n");
+    for (api, words, code, says) in [
+        (ApiKey::CreatePartitions, "topic grow t +2", 0, ""),
+        (ApiKey::ListGroups, "group list", 0, ""),
+        (ApiKey::DeleteGroups, "group delete g -y", 0, ""),
+        (ApiKey::DeleteTopics, "topic delete t -y", 0, ""),
+        (ApiKey::CreateTopics, "topic create u", 1, "may have been made just now"),
+    ] {
+        watched.loses_answer(api);
+        let ended = through(&watched, words, b"");
+        assert!(ended.0 == Some(code) && ended.1.contains(says), "{words}: {ended:?}");
+    }
+}
+
+#[test]
+fn a_record_without_an_answer_is_not_said_to_be_missing() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    watched.loses_answer(ApiKey::Produce);
+    let (code, said) = through(&watched, "produce t -X enable.idempotence=false -X retries=0", b"x\n");
+    assert!(code == Some(1) && said.contains("1 not acknowledged") && !said.contains("not stored"), "{said}");
+    check(&watched.node, &["consume", "t", "-e"], "x\n");
+}
+
+#[test]
+fn records_that_go_before_they_are_read_are_told() {
+    let other = Node::start();
+    for words in ["consume t -e", "topic copy t c", "mirror FROM TO"] {
+        let watched = Watched::start();
+        ok(&watched.node, &["produce", "t"], lines(1..=9).as_bytes());
+        watched.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "4", "-y"]));
+        let (code, said) = through(&watched, &words.replace("FROM", &watched.address).replace("TO", other.address()), b"");
+        assert!(code == Some(0) && said.contains("t-0: offsets 0 to 3 are left out"), "{words}: {said}");
+    }
+}
+
+#[test]
+fn records_that_go_between_two_runs_are_told() {
+    let (watched, other) = (Watched::start(), Node::start());
+    let both = ["topic copy t c --txn id".to_owned(), format!("mirror {} {}", watched.address, other.address())];
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(&watched.node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
+    // As a copy leaves it that is killed early.
+    ok(&watched.node, &["topic", "create", "c"], b"");
+    for words in &both {
+        let (code, said) = through(&watched, words, b"");
+        assert!(code == Some(0) && !said.contains("left out"), "{words}: {said}");
+    }
+    ok(&watched.node, &["produce", "t"], lines(4..=9).as_bytes());
+    ok(&watched.node, &["topic", "trim", "t", "-o", "6", "-y"], b"");
+    for words in &both {
+        let (code, said) = through(&watched, words, b"");
+        assert!(code == Some(0) && said.contains("t-0: offsets 3 to 5 are left out"), "{words}: {said}");
+    }
+}
+
+#[test]
+fn a_copy_whose_target_is_made_again_fails() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    watched.before(ApiKey::Produce, |_, node| {
+        node(&["topic", "delete", "c", "-y"]);
+        node(&["topic", "create", "c"]);
+    });
+    let (code, said) = through(&watched, "topic copy t c", b"");
+    assert!(code == Some(1) && said.contains("'c' was deleted and made again"), "{said}");
+}
+
+#[test]
+fn who_reads_to_an_end_gives_up_a_group_that_cannot_be_joined() {
+    for (api, protocol) in [(ApiKey::JoinGroup, "classic"), (ApiKey::ConsumerGroupHeartbeat, "consumer")] {
+        let watched = Watched::start();
+        ok(&watched.node, &["produce", "t"], b"x\n");
+        (0..1000).for_each(|_| watched.before(api, |request, _| request.clear()));
+        let words = ["consume", "t", "-e", "-g", "g", "--protocol", protocol, "-X", "default.api.timeout.ms=2000"];
+        let output = klog(&watched.node, &words, b"");
+        assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("joining the group"), "{output:?}");
+    }
+}
