@@ -33,6 +33,8 @@ use crate::wire::records::{BatchView, split_batches};
 
 /// Where the replacements are written.
 pub(super) const COMPACTING: &str = "compacting";
+/// With so many steps of an exchange the new `.log` has come.
+const STEPS_UNTIL_LOG: usize = 4;
 /// So much is gathered for one write.
 const WRITTEN_BYTES: usize = 256 << 10;
 
@@ -216,7 +218,8 @@ impl Compacted {
         let come = |kind: Kind| Step::Come { from: kind.path(&work, base), to: kind.path(folder, base) };
         let go = |kind: Kind, base: Offset| Step::Go(kind.path(folder, base));
         let aborted = if new.aborted.count() == 0 { go(Kind::TxnIndex, base) } else { come(Kind::TxnIndex) };
-        let mut steps = vec![aborted, go(Kind::Index, base), go(Kind::TimeIndex, base), come(Kind::Log)];
+        let first: [Step; STEPS_UNTIL_LOG] = [aborted, go(Kind::Index, base), go(Kind::TimeIndex, base), come(Kind::Log)];
+        let mut steps = Vec::from(first);
         for source in self.sources.iter().skip(1) {
             // Retention drops a snapshot with its segment; so does this.
             let kinds = [Kind::Index, Kind::TimeIndex, Kind::Log, Kind::TxnIndex, Kind::Snapshot];
@@ -345,14 +348,30 @@ impl Log {
         if made.cuts_count != self.cuts_count || !made.sources.iter().all(is_same) {
             return Ok(false);
         }
-        made.steps(&self.folder).into_iter().try_for_each(Step::take)?;
-        if let Some(new) = made.segments.pop() {
-            let at = self.segment_of(new.base);
-            made.segments = self.segments.splice(at..at + made.sources.len(), [new]).collect();
-        }
+        self.exchange(made)?;
         if let Some(to) = made.clean_to {
             self.cleaned_to = self.cleaned_to.max(to);
         }
         Ok(true)
+    }
+
+    /// Takes the steps. Where one fails the files stay as a crash would leave them, which only a start mends: until then the log reads what is
+    /// there and changes nothing.
+    fn exchange(&mut self, made: &mut Compacted) -> Result<(), LogError> {
+        let steps = made.steps(&self.folder);
+        let Some(mut new) = made.segments.pop() else { return Ok(()) };
+        let (at, mut taken) = (self.segment_of(new.base), 0);
+        let done = steps.into_iter().try_for_each(|step| step.take().map(|()| taken += 1));
+        if done.is_err() && 0 < taken {
+            self.poisoned = true;
+            new.do_without_indexes();
+        }
+        if STEPS_UNTIL_LOG <= taken {
+            made.segments = self.segments.splice(at..at + made.sources.len(), [new]).collect();
+        } else if let Some(old) = self.segments.get_mut(at).filter(|_| 0 < taken) {
+            old.do_without_indexes();
+            old.aborted = new.aborted;
+        }
+        done
     }
 }

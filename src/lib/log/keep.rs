@@ -14,6 +14,8 @@ use crate::types::{Offset, WallMs};
 
 /// Log that is written before another producer snapshot shortens the replay after a crash, in bytes.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
+/// An active segment of so many bytes is closed and removed when all of it is trimmed, which Kafka never does. Less is not worth new files.
+const TRIMMED_BYTES_MIN: u64 = 1 << 20;
 /// How many producers are looked at in a second, on average, for those that are to be forgotten.
 const EXPIRY_PRODUCERS_PER_SECOND: u64 = 100;
 /// How often all of them are at least, within `producer.id.expiration.ms`. With the default that is every ten minutes, as in Kafka
@@ -156,7 +158,7 @@ impl Log {
                 None => false,
             };
             let many = delete && topic.retention_bytes.is_some_and(|most| most.max(0).unsigned_abs() <= left - segment.bytes_len);
-            let before_start = next.is_some_and(|next| next <= self.start);
+            let before_start = end <= self.start && (next.is_some() || TRIMMED_BYTES_MIN <= segment.bytes_len);
             if !(old || many || before_start) {
                 break;
             }

@@ -172,6 +172,11 @@ impl Segment {
         self.aborted.unmap();
     }
 
+    /// The files of its indexes of offsets and times may be gone: look-ups read it from its start. Its youngest record has to be known by now.
+    pub(super) fn do_without_indexes(&mut self) {
+        (self.offsets, self.times) = (OffsetIndex::new(0), TimeIndex::new(0));
+    }
+
     /// Takes in a batch that stands at the end of the file by now.
     pub(super) fn appended(&mut self, batch: &BatchHeader, folder: &Path, index_interval_bytes: u32) {
         let last = Offset::new(batch.last_offset()).expect("the log stamped the batch");

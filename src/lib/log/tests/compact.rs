@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::super::compact::Step;
+use super::super::segment::Segment;
 use super::*;
 
 const SEGMENT_BYTES: u32 = 2000;
@@ -144,6 +146,27 @@ fn last_of_keys(log: &Log) -> BTreeMap<Vec<u8>, (i64, Vec<u8>)> {
     found
 }
 
+/// A log whose first three segments become one, with an aborted transaction among them.
+fn three_to_be_merged(folder: &Path) -> Log {
+    let mut log = small(folder, "compact");
+    put(&mut log, 0, b"overwritten in the same new segment", NOW.0);
+    put(&mut log, 1, b"stays", NOW.0);
+    log.roll(NOW).expect("rolls");
+    let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
+    let aborted = stamped(&[b"aborted"], NOW.0, producer, Attributes::default().transactional());
+    log.append_as_leader(&aborted, epoch(0), NOW).expect("appends");
+    let marker = control_batch(ControlType::Abort, 0, ProducerStamp { base_sequence: -1, ..producer }, NOW.0);
+    log.append_as_leader(&ValidBatch::trusted(Bytes::from(marker)).expect("a batch"), epoch(0), NOW).expect("ends");
+    put(&mut log, 0, b"stays", NOW.0);
+    log.roll(NOW).expect("rolls");
+    put(&mut log, 2, b"overwritten behind it", NOW.0);
+    log.roll(NOW).expect("rolls");
+    put(&mut log, 2, &[7; 1900], NOW.0);
+    log.roll(NOW).expect("rolls");
+    put(&mut log, 3, b"active", NOW.0);
+    log
+}
+
 #[test]
 fn a_crash_amid_an_exchange_loses_nothing() {
     for opened in [DIED, POWER] {
@@ -153,22 +176,7 @@ fn a_crash_amid_an_exchange_loses_nothing() {
                 break;
             }
             let folder = tempfile::tempdir().expect("a folder");
-            let mut log = small(folder.path(), "compact");
-            put(&mut log, 0, b"overwritten in the same new segment", NOW.0);
-            put(&mut log, 1, b"stays", NOW.0);
-            log.roll(NOW).expect("rolls");
-            let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
-            let aborted = stamped(&[b"aborted"], NOW.0, producer, Attributes::default().transactional());
-            log.append_as_leader(&aborted, epoch(0), NOW).expect("appends");
-            let marker = control_batch(ControlType::Abort, 0, ProducerStamp { base_sequence: -1, ..producer }, NOW.0);
-            log.append_as_leader(&ValidBatch::trusted(Bytes::from(marker)).expect("a batch"), epoch(0), NOW).expect("ends");
-            put(&mut log, 0, b"stays", NOW.0);
-            log.roll(NOW).expect("rolls");
-            put(&mut log, 2, b"overwritten behind it", NOW.0);
-            log.roll(NOW).expect("rolls");
-            put(&mut log, 2, &[7; 1900], NOW.0);
-            log.roll(NOW).expect("rolls");
-            put(&mut log, 3, b"active", NOW.0);
+            let log = three_to_be_merged(folder.path());
             let told = |log: &Log| log.aborted(Offset::ZERO, log.end()).expect("reads");
             let (end, records, aborted) = (log.end(), last_of_keys(&log), told(&log));
 
@@ -195,6 +203,37 @@ fn a_crash_amid_an_exchange_loses_nothing() {
     }
 }
 
+/// The next run would take the old first segment for all that is left, and write it over the new one.
+#[test]
+fn a_step_of_an_exchange_that_fails_loses_nothing() {
+    for failing in 0..16 {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = three_to_be_merged(folder.path());
+        let all = |log: &Log| (last_of_keys(log), log.aborted(Offset::ZERO, log.end()).expect("reads"));
+        let (end, before) = (log.end(), all(&log));
+        let job = log.compact_job(NOW, end).expect("a job").expect("is due");
+        let failed = job.run(|made| {
+            // A file that is not there cannot come, and a folder does not go as a file does.
+            let (Step::Come { from: path, .. } | Step::Go(path)) = made.steps(log.folder()).swap_remove(failing);
+            let (aside, is_old) = (folder.path().join("aside"), path.parent() == Some(log.folder()));
+            let was_there = std::fs::rename(&path, &aside).is_ok();
+            is_old.then(|| std::fs::create_dir(&path).expect("is made"));
+            let done = log.compacted(made);
+            is_old.then(|| std::fs::remove_dir(&path).expect("is there"));
+            was_there.then(|| std::fs::rename(&aside, &path).expect("comes back"));
+            done
+        });
+        failed.expect_err("a step fails");
+        if let Some(again) = log.compact_job(NOW, end).expect("a job") {
+            again.run(|made| log.compacted(made)).expect("runs");
+        }
+        log.segments.iter_mut().for_each(Segment::cool);
+        assert_eq!(all(&log), before, "step {failing}");
+        drop(log);
+        assert_eq!(all(&open(folder.path(), &small_config("compact"), OpenAs { recovery_point: end, ..DIED })), before, "step {failing}");
+    }
+}
+
 #[test]
 fn a_segment_that_takes_several_writes_is_whole() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -206,4 +245,17 @@ fn a_segment_that_takes_several_writes_is_whole() {
     let kept = read_all(&log, offset(1), usize::MAX);
     compact(&mut log, |_| ());
     assert!(read_all(&log, Offset::ZERO, 20_000) == kept);
+}
+
+/// Else nothing would make room on a disk that one partition has filled.
+#[test]
+fn a_large_active_segment_goes_when_all_of_it_is_trimmed() {
+    for (bytes_len, left) in [(1000, 1), (2 << 20, 0)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        put(&mut log, 0, &vec![7; bytes_len], NOW.0);
+        log.advance_start(log.end()).expect("moves");
+        log.housekeeping(NOW, log.end(), false).expect("is kept");
+        assert_eq!((log.size_bytes().min(1), log.start(), log.end()), (left, offset(1), offset(1)));
+    }
 }
