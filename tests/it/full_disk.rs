@@ -1,7 +1,7 @@
 //! A disk that fills up: the append is refused and says so, what was acknowledged is read, and room that is made is used again.
 
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,9 @@ use klog::wire::api::k21_delete_records::{self, DeleteRecordsRequest};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
+use crate::cli_records::ok;
 use crate::monitor::{get, http_address};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
@@ -223,4 +225,48 @@ fn a_partition_that_cannot_be_opened_is_tried_again_without_any_change() {
     assert!(produce(&mut raw, 10).0.is_error());
     std::fs::remove_file(&place).unwrap();
     until("the partition is there", LONG, || (produce(&mut raw, 10) == (ErrorCode::None, 0)).then_some(()));
+}
+
+/// The data folder of a node, whose disk only that node sees.
+fn folder_of(node: &Node) -> PathBuf {
+    PathBuf::from(format!("/proc/{}/root{}", node.pid(), node.data().display()))
+}
+
+#[test]
+fn a_disk_that_takes_no_more_files_is_full() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some((node, _)) = node(&folder.path().join("data"), [OFTEN, "log.retention.ms=-1"]) else { return };
+    let (pages, others) = (http_address(&node), folder_of(&node).join("others"));
+    std::fs::create_dir(&others).unwrap();
+    (0..).map_while(|number| File::create(others.join(format!("{number}"))).ok()).for_each(drop);
+    until("it is not ready", LONG / 4, || (get(&pages, "/readyz").0 == 503).then_some(()));
+    std::fs::remove_dir_all(others).unwrap();
+    until("it is ready", LONG, || (get(&pages, "/readyz").0 == 200).then_some(()));
+}
+
+#[test]
+fn what_makes_room_needs_none() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some((node, mut raw)) = node(&folder.path().join("data"), [OFTEN, "log.retention.ms=-1"]) else { return };
+    (0..3).for_each(|_| assert_eq!(produce(&mut raw, 10).0, ErrorCode::None));
+    delete_before(&mut raw, 1);
+    std::io::copy(&mut std::io::repeat(0), &mut File::create(folder_of(&node).join("others")).unwrap()).unwrap_err();
+    delete_before(&mut raw, 2);
+    let noted = std::fs::read_to_string(folder_of(&node).join("log-start-offset-checkpoint")).unwrap();
+    assert!(noted.contains(&format!("{TOPIC} 0 2\n")), "a crash would bring it back: {noted}");
+    // More than the last page of the metadata has left.
+    let long = format!("leader.replication.throttled.replicas={}", ["0:1"; 2000].join(","));
+    ok(&node, &["topic", "config", "set", TOPIC, &long], b"");
+    ok(&node, &["topic", "delete", TOPIC, "-y"], b"");
+}
+
+#[test]
+fn a_limit_on_the_size_of_files_ends_no_node() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", TOPIC], b"");
+    let limit = Rlimit { current: Some(1 << 20), maximum: None };
+    prlimit(Pid::from_raw(node.pid().cast_signed()), Resource::Fsize, limit).unwrap();
+    let mut raw = Raw::connect(node.address()).unwrap();
+    assert_eq!([(); 2].map(|()| produce(&mut raw, 700_000).0), [ErrorCode::None, ErrorCode::KafkaStorageError]);
+    assert_eq!(readable(&mut raw, 0), 1);
 }

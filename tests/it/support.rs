@@ -83,7 +83,7 @@ impl Node {
         }
         fs::create_dir_all(data).unwrap();
         let mut command = Command::new("unshare");
-        let mount = format!("mount -t tmpfs -o size={bytes_len} none \"$0\" && exec \"$@\"");
+        let mount = format!("mount -t tmpfs -o size={bytes_len},nr_inodes=2000 none \"$0\" && exec \"$@\"");
         command.args(namespace).args(["sh", "-c", &mount]).arg(data).arg(env!("CARGO_BIN_EXE_klog"));
         Some(Node::open_through(command, data, arguments))
     }

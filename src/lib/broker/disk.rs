@@ -6,7 +6,7 @@ use std::path::Path;
 use tokio::sync::watch;
 
 use crate::log::DataFolder;
-use crate::os::disk_space;
+use crate::os::{DiskSpace, disk_space};
 use crate::types::limits;
 
 /// How the disk does.
@@ -14,7 +14,7 @@ use crate::types::limits;
 pub enum DiskState {
     /// It has room.
     Good,
-    /// It has less room than records and the files beside them need.
+    /// It has less room, or fewer inodes, than records and the files beside them need.
     Full,
     /// It failed to keep something that was written: the node trusts it again after a new start.
     Failing,
@@ -69,7 +69,8 @@ impl Disk {
 
 fn has_room(path: &Path, was_full: bool) -> bool {
     // A little more than what made it full, so that it does not come and go.
-    let wanted = if was_full { 2 * limits::DISK_ROOM_BYTES_MIN } else { limits::DISK_ROOM_BYTES_MIN };
+    let times = if was_full { 2 } else { 1 };
+    let has_files = |space: DiskSpace| space.files_usable.is_none_or(|usable| times * limits::DISK_ROOM_FILES_MIN <= usable);
     // What cannot be asked is known by what it does.
-    disk_space(path).map_or(true, |space| wanted <= space.bytes_usable)
+    disk_space(path).map_or(true, |space| times * limits::DISK_ROOM_BYTES_MIN <= space.bytes_usable && has_files(space))
 }

@@ -434,8 +434,9 @@ impl Partitions {
             work()
         } else {
             std::thread::scope(|scope| {
-                let threads: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
-                threads.into_iter().map(|thread| thread.join().expect("opening a log returns its errors")).fold(Ok(()), Result::and)
+                // Threads that the system does not give only make it take longer.
+                let threads: Vec<_> = (1..workers).filter_map(|_| std::thread::Builder::new().spawn_scoped(scope, work).ok()).collect();
+                threads.into_iter().map(|thread| thread.join().expect("opening a log returns its errors")).fold(work(), Result::and)
             })
         };
         (opened.into_inner().unwrap_or_else(PoisonError::into_inner), outcome)

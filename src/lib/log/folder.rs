@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Removal;
-use crate::os::{LockFile, boot_id, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{LockFile, boot_id, overwrite_if_full, replace_file, sync_all, sync_folder, write_file};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
 const LOCK: &str = ".lock";
@@ -139,6 +139,12 @@ impl DataFolder {
         Ok(DataFolder { path: path.to_owned(), shutdown, is_failing: AtomicBool::new(false), _lock: lock })
     }
 
+    /// Whether another process has taken the folder. Nothing is made in it.
+    pub fn is_in_use(path: &Path) -> bool {
+        let lock = path.join(LOCK);
+        lock.exists() && matches!(LockFile::take(&lock), Ok(None))
+    }
+
     /// The folder.
     pub fn path(&self) -> &Path {
         &self.path
@@ -201,7 +207,8 @@ impl DataFolder {
     /// dies leaves the folder as it found it, so that the next start recovers as much as this one.
     pub fn begin(&self) -> Result<(), FolderError> {
         let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
-        write_file(&self.path.join(BOOT), boot.as_bytes()).map_err(io_at(&self.path.join(BOOT)))?;
+        let path = self.path.join(BOOT);
+        write_file(&path, boot.as_bytes()).or_else(|error| overwrite_if_full(error, &path, boot.as_bytes())).map_err(io_at(&path))?;
         let _ = fs::remove_file(self.path.join(OPENING));
         match fs::remove_file(self.path.join(CLEAN)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -264,7 +271,7 @@ impl DataFolder {
             let _ = writeln!(text, "{} {} {offset}", tp.topic, tp.partition);
         }
         let path = self.path.join(which.name());
-        replace_file(&path, text.as_bytes()).map_err(io_at(&path))
+        replace_file(&path, text.as_bytes()).or_else(|error| overwrite_if_full(error, &path, text.as_bytes())).map_err(io_at(&path))
     }
 
     /// Whose data it holds; `None` for a new folder.

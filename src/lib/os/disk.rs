@@ -7,6 +7,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use nix::fcntl::{FallocateFlags, fallocate};
+
 use super::durable::{replace_file, sync_folder};
 
 /// Files by name in one folder. What was written is safe after `sync`, or after `replace`; a crash may lose or tear all the rest.
@@ -58,6 +60,15 @@ impl FolderDisk {
     }
 }
 
+/// So much disk space a file has at least behind its end, and at most twice that: it takes an append to delete a topic, also on a full disk.
+const AHEAD_BYTES: u64 = 64 << 10;
+
+/// In whole steps, so that most calls find it all there.
+fn allocate_ahead(file: &File) -> io::Result<()> {
+    let from = i64::try_from(file.metadata()?.len() / AHEAD_BYTES * AHEAD_BYTES).map_err(io::Error::other)?;
+    Ok(fallocate(file, FallocateFlags::FALLOC_FL_KEEP_SIZE, from, 2 * AHEAD_BYTES.cast_signed())?)
+}
+
 impl Disk for FolderDisk {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match fs::read(self.folder.join(name)) {
@@ -67,7 +78,11 @@ impl Disk for FolderDisk {
     }
 
     fn append(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        self.file(name)?.file.write_all(bytes)
+        let mut file = &self.file(name)?.file;
+        file.write_all(bytes)?;
+        // Where there is no room for that, what was allocated before is used up.
+        let _ = allocate_ahead(file);
+        Ok(())
     }
 
     fn truncate(&mut self, name: &str, bytes_len: u64) -> io::Result<()> {

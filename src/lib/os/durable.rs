@@ -9,6 +9,8 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use nix::sys::statvfs::{Statvfs, statvfs};
 
+use super::PAGE_BYTES;
+
 /// Replaces the file at `path` by `content`: after a crash it holds the old text or the new one, and after this call the new one.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, true)?;
@@ -18,6 +20,20 @@ pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Replaces the file at `path` by `content` in one step, without waiting for the disk: for what can be made again.
 pub fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, false)
+}
+
+/// What is left where a file could not be replaced for lack of room: one of a single page is written over where it is, which takes none. A crash
+/// amid that may leave the end of the old text behind the new one, so it is for files whose readers see such damage and do without them.
+pub fn overwrite_if_full(error: io::Error, path: &Path, content: &[u8]) -> io::Result<()> {
+    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    let has_page = fs::metadata(path).is_ok_and(|file| 0 < file.len()) && content.len() <= PAGE_BYTES;
+    if !is_full || !has_page {
+        return Err(error);
+    }
+    let mut file = OpenOptions::new().write(true).open(path)?;
+    file.write_all(content)?;
+    file.set_len(content.len() as u64)?;
+    file.sync_data()
 }
 
 fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
@@ -95,6 +111,8 @@ pub struct DiskSpace {
     pub bytes_total: u64,
     /// What may still be written, in bytes.
     pub bytes_usable: u64,
+    /// How many files may still be made, where the file system has a limit (inodes).
+    pub files_usable: Option<u64>,
 }
 
 /// The space of the file system that `path` is on.
@@ -105,7 +123,11 @@ pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
 impl DiskSpace {
     pub(super) fn of(stat: &Statvfs) -> DiskSpace {
         let unit = stat.fragment_size();
-        DiskSpace { bytes_total: stat.blocks().saturating_mul(unit), bytes_usable: stat.blocks_available().saturating_mul(unit) }
+        DiskSpace {
+            bytes_total: stat.blocks().saturating_mul(unit),
+            bytes_usable: stat.blocks_available().saturating_mul(unit),
+            files_usable: (0 < stat.files()).then(|| stat.files_available()),
+        }
     }
 }
 

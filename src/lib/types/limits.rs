@@ -16,6 +16,8 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 pub const ELECTIONS_PER_BALANCE_MAX: usize = 1_000;
 /// A node of several whose disk has less room has others lead: the largest request of the default settings, and the files that grow beside it.
 pub const DISK_ROOM_BYTES_MIN: u64 = 2 << 20;
+/// The same of files that can still be made there: those of a new partition, and of a few new segments.
+pub const DISK_ROOM_FILES_MIN: u64 = 32;
 /// Producer ids given out at once (Kafka's `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1_000;
 /// Batches remembered for each producer id (Kafka's `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).

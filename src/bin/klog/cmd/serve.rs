@@ -31,6 +31,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.warn(warning);
     }
     allow_descriptors();
+    // A file that reaches `ulimit -f` is then refused like one on a full disk.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("taking SIGXFSZ over")?;
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting the runtime")?;
