@@ -101,6 +101,24 @@ fn whole_records_behind_damage_are_not_cut_off() {
 }
 
 #[test]
+fn a_repair_that_ends_early_leaves_no_index_that_misleads() {
+    let data = Data::of_segments();
+    [0, 3].into_iter().for_each(|base| write_at(&data.file(base, "log"), 100, b"?"));
+    // It gets no further than the first of them.
+    fs::create_dir(data.file(3, "log.repaired")).unwrap();
+    data.fails("log repair -y", "t-0");
+    assert!(!data.file(0, "index").exists() && !data.path(".kafka_cleanshutdown").exists());
+}
+
+#[test]
+fn verify_says_that_a_broker_may_be_writing() {
+    let data = Data::of_segments();
+    let _node = data.start(&[]);
+    write_at(&data.file(0, "log"), 100, b"?");
+    data.fails("log verify", "a broker runs on the folder");
+}
+
+#[test]
 fn links_are_followed() {
     let data = Data::of_segments();
     for (name, path) in [("closed", data.file(3, "log")), ("active", data.file(6, "log")), ("folder", data.path("t-0"))] {

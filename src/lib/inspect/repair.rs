@@ -50,10 +50,15 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
             let what = format!("{} bytes at {} are taken out and kept as {name}", range.bytes_len, range.position);
             done.push(Repair { file: segment.path.clone(), what });
         }
+        let own: Vec<PathBuf> =
+            ["index", "timeindex"].map(|kind| segment.path.with_extension(kind)).into_iter().filter(|path| path.exists()).collect();
         if !dry {
+            // They go first: who ends this amid it must not find them beside a segment in which batches lie elsewhere.
+            own.iter().try_for_each(fs::remove_file)?;
+            sync_folder(&partition.folder)?;
             rewrite(&segment.path, &good, &bad)?;
         }
-        indexes.extend(["index", "timeindex"].map(|kind| segment.path.with_extension(kind)));
+        indexes.extend(own);
         // It is not made again, for it may know what the log does not say any more.
         if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
             let file = segment.path.with_extension("txnindex");
@@ -65,15 +70,17 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
     }
     for file in verify(partition)?.problems.into_iter().map(|problem| problem.file) {
         match file.extension().and_then(|kind| kind.to_str()) {
-            Some("index" | "timeindex") => indexes.push(file),
-            Some("txnindex") if done.iter().all(|done| done.file != file) => indexes.extend([file.with_extension("index"), file]),
+            Some("index" | "timeindex") if file.exists() => indexes.push(file),
+            Some("txnindex") if done.iter().all(|done| done.file != file) => {
+                indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
+            }
             Some(_) | None => (),
         }
     }
     indexes.sort();
     indexes.dedup();
-    for path in indexes.into_iter().filter(|path| path.exists()) {
-        if !dry {
+    for path in indexes {
+        if !dry && path.exists() {
             fs::remove_file(&path)?;
         }
         done.push(Repair { file: path, what: "is removed: it is made again from the log".to_owned() });

@@ -215,7 +215,12 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Silent(FAILED).into());
     }
     let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
-    Err(found.hint("klog log repair takes damage out and keeps what is whole").into())
+    let folder = inspect::data_folder(Path::new(text(matches, "folder").unwrap_or_default()), &partitions);
+    let hint = match DataFolder::is_in_use(&folder) {
+        true => "a broker runs on the folder, and what it is just writing looks like damage: verify again, or stop it first",
+        false => "klog log repair takes damage out and keeps what is whole",
+    };
+    Err(found.hint(hint).into())
 }
 
 /// Mends.
@@ -247,14 +252,14 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 planned.iter().for_each(|repair| talk.warn(format!("{} {}", repair.file.display(), repair.what)));
             }
             talk.confirm(&format!("Make {}?", count_of(planned.len() as u64, "repair")), matches.get_flag("yes"))?;
-            let mut done = Vec::new();
-            for partition in &partitions {
-                done.extend(inspect::repair(partition, false).with_context(|| partition.folder.display().to_string())?);
-            }
-            // A clean end vouches for files that are not the same any more.
+            // A clean end vouches for files that are about to change.
             match std::fs::remove_file(folder.join(".kafka_cleanshutdown")) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("removing .kafka_cleanshutdown"),
                 Ok(()) | Err(_) => {}
+            }
+            let mut done = Vec::new();
+            for partition in &partitions {
+                done.extend(inspect::repair(partition, false).with_context(|| partition.folder.display().to_string())?);
             }
             done
         }
