@@ -1,6 +1,7 @@
 //! The vocabulary: positions, epochs, ids and limits. Owns what the words mean; must never know bytes or I/O.
 
 pub mod limits;
+pub mod pattern;
 
 mod ids;
 mod positions;

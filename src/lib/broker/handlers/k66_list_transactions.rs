@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use regex::{Regex, RegexBuilder};
-
 use crate::access::AclOperation;
 use crate::txn::{Txn, TxnState};
-use crate::types::{Clock as _, TransactionalId, WallMs, limits};
+use crate::types::{Clock as _, TransactionalId, WallMs, limits, pattern};
 use crate::wire::api::k66_list_transactions::{ListTransactionsRequest, ListTransactionsResponse, ResponseTransactionState};
 use crate::wire::error::ErrorCode;
 
@@ -17,9 +15,12 @@ use super::super::to_wire;
 /// Lists what every filter lets through; a filter that is not given lets all through.
 pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let failed = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..ListTransactionsResponse::default() };
-    let pattern = match request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()).map(whole) {
-        Some(Err(_)) => return failed(ErrorCode::InvalidRegularExpression),
-        Some(Ok(pattern)) => Some(pattern),
+    let pattern = match request.transactional_id_pattern.clone().filter(|text| !text.is_empty()) {
+        // Anybody may ask this, and others are not to wait while a pattern is read.
+        Some(text) => match tokio::task::spawn_blocking(move || pattern::compile(&text, limits::PATTERN_BYTES_MAX)).await {
+            Ok(Some(pattern)) => Some(pattern),
+            Ok(None) | Err(_) => return failed(ErrorCode::InvalidRegularExpression),
+        },
         None => None,
     };
     let is_state = |name: &String| TxnState::ALL.iter().any(|state| state.name() == name);
@@ -52,9 +53,4 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
 /// How long ago the id's transaction began, in milliseconds. As in Kafka, an id that never had one is older than any.
 fn age(txn: &Txn, now: WallMs) -> i64 {
     txn.started_at.map_or(i64::MAX, |at| now.0 - at.0)
-}
-
-/// The pattern has to fit the whole id.
-fn whole(pattern: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(limits::PATTERN_BYTES_MAX).build()
 }

@@ -18,6 +18,8 @@ use super::{NOT_ASKED, once};
 /// Kafka's numbers of the protocols that a member may speak.
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
+/// The epoch of a static member that said that it will be back (KIP-848).
+const AWAY: i32 = -2;
 
 /// Describes each group. Those without a name come first, as Kafka has them.
 pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
@@ -95,7 +97,7 @@ fn member(member: DescribedConsumer) -> ResponseMember {
         member_id: member.id.to_string(),
         instance_id: says.instance.as_ref().map(InstanceId::to_string),
         rack_id: says.rack.as_deref().map(str::to_owned),
-        member_epoch: member.epoch.get(),
+        member_epoch: if member.is_away { AWAY } else { member.epoch.get() },
         client_id: says.client_id.to_string(),
         client_host: says.client_host.to_string(),
         subscribed_topic_names: says.topics,

@@ -12,7 +12,6 @@ mod assign;
 mod beat;
 mod classic;
 mod member;
-mod pattern;
 mod record;
 mod subscriptions;
 
@@ -90,9 +89,11 @@ pub struct DescribedConsumer {
     pub id: MemberId,
     /// Its epoch.
     pub epoch: Generation,
+    /// Whether it is a static member that said that it will be back.
+    pub is_away: bool,
     /// What it says of itself.
     pub says: ConsumerRecord,
-    /// What it has, by topic.
+    /// What it has, by topic, until it says that it has given it up.
     pub assigned: Vec<(TopicId, TopicName, Vec<i32>)>,
     /// What it is to have, by topic.
     pub target: Vec<(TopicId, TopicName, Vec<i32>)>,
@@ -120,7 +121,7 @@ impl Consumers {
             GroupState::Empty
         } else if self.epoch != self.assigned_epoch {
             GroupState::Assigning
-        } else if self.members.values().all(|member| member.is_settled(self.epoch)) {
+        } else if self.members.values().all(|member| member.is_settled(self.epoch) && !member.current.is_away) {
             GroupState::Stable
         } else {
             GroupState::Reconciling
@@ -136,8 +137,11 @@ impl Consumers {
         let members = self.members.values().map(|member| DescribedConsumer {
             id: member.id.clone(),
             epoch: member.current.epoch,
+            is_away: member.current.is_away,
             says: member.says.clone(),
-            assigned: named(&mut member.current.assigned.keys().copied()),
+            assigned: named(
+                &mut member.current.assigned.keys().chain(member.current.revoking.keys()).copied().collect::<BTreeSet<_>>().into_iter(),
+            ),
             target: named(&mut member.target.iter().copied()),
         });
         DescribedConsumers {
@@ -149,7 +153,7 @@ impl Consumers {
         }
     }
 
-    /// Checks that offsets may be committed: by members alone while there are any, and in their epoch. A commit that was overtaken by a new
+    /// Checks that offsets may be committed: by members alone while there are any, in their epoch, and not while they are away. A commit that was overtaken by a new
     /// epoch counts for partitions that the member had before and has still (KIP-1251).
     pub(super) fn check_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
         if commit.whom.generation.is_none() && self.members.is_empty() {
@@ -166,10 +170,11 @@ impl Consumers {
         let had_all = |since: Generation| {
             commit.offsets.iter().all(|offset| {
                 let slot = offset.committed.topic_id.map(|id| (id, offset.partition.partition));
-                slot.and_then(|slot| member.current.assigned.get(&slot)).is_some_and(|epoch| *epoch <= since)
+                slot.and_then(|slot| member.current.assigned.get(&slot).or(member.current.revoking.get(&slot)))
+                    .is_some_and(|epoch| *epoch <= since)
             })
         };
-        match commit.whom.generation {
+        match commit.whom.generation.filter(|_| !member.current.is_away) {
             Some(epoch) if epoch == member.current.epoch => Ok(()),
             Some(epoch) if epoch < member.current.epoch && had_all(epoch) => Ok(()),
             // TxnOffsetCommit has no code of its own for an old epoch.

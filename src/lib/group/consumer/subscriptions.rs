@@ -7,13 +7,12 @@ use regex::Regex;
 
 use super::super::cluster::ClusterView;
 use super::super::event::GroupError;
-use super::pattern::compile;
 use super::record::ConsumerRecord;
 use crate::types::TopicName;
+use crate::types::limits::PATTERN_BYTES_MAX;
+use crate::types::pattern::compile;
 
-/// Memory that one compiled pattern may take, in bytes.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
-/// Up to that size it is kept. A larger one is compiled whenever it is needed: members are many, and a few words of theirs would take all that.
+/// Up to that size in bytes a compiled pattern is kept. A larger one is compiled whenever it is needed: members are many, and a few words of theirs would take all that.
 const KEPT_BYTES_MAX: usize = 1 << 17;
 
 /// What all members together read.
@@ -36,7 +35,7 @@ impl Pattern {
     /// Adds those of these topics that it matches.
     fn look<'a>(&mut self, text: &str, names: impl Iterator<Item = &'a TopicName>) {
         // One that was written down by somebody who takes more than we do matches nothing.
-        let made = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX).ok() } else { None };
+        let made = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX) } else { None };
         let Some(regex) = self.regex.as_ref().or(made.as_ref()) else { return };
         self.topics.extend(names.filter(|name| regex.is_match(name.as_str())).map(ToString::to_string));
     }
@@ -47,7 +46,7 @@ impl Subscriptions {
     pub(super) fn check(&self, pattern: &str) -> Result<(), GroupError> {
         match self.patterns.contains_key(pattern) {
             true => Ok(()),
-            false => compile(pattern, PATTERN_BYTES_MAX).map(drop),
+            false => compile(pattern, PATTERN_BYTES_MAX).map(drop).ok_or(GroupError::InvalidPattern),
         }
     }
 
@@ -58,7 +57,7 @@ impl Subscriptions {
         }
         let Some(text) = &says.pattern else { return };
         let pattern = self.patterns.entry(text.clone()).or_insert_with(|| {
-            let mut pattern = Pattern { members_count: 0, regex: compile(text, KEPT_BYTES_MAX).ok(), topics: BTreeSet::new() };
+            let mut pattern = Pattern { members_count: 0, regex: compile(text, KEPT_BYTES_MAX), topics: BTreeSet::new() };
             pattern.look(text, cluster.names());
             pattern
         });

@@ -1,25 +1,45 @@
-//! Patterns of topics' names as members write them: in the language of RE2, which Kafka's coordinator uses. Ours is nearly the same one; this owns
-//! the differences. Must never know a topic.
+//! Patterns of names as clients write them: in the language of RE2, which Kafka's brokers use. Ours is nearly the same one; this owns the
+//! differences, and that no pattern takes long to read. Must never know whose names they are.
 
 use regex::{Regex, RegexBuilder, escape};
 
-use super::super::event::GroupError;
-
 /// The longest pattern, in bytes: some thousand names one beside the other. A coordinator does nothing else while it reads one.
 const PATTERN_LEN_MAX: usize = 64 << 10;
+/// The most sets in a pattern that may hold much of Unicode: each takes some KiB while it is read.
+const WIDE_SETS_MAX: usize = 1000;
+/// The same where case is ignored: each takes up to 10 ms then, which no limit of the `regex` crate bounds.
+const FOLDED_SETS_MAX: usize = 8;
 
-/// Compiles a pattern, which has to match a whole name, into `bytes_max` bytes at most.
-pub(super) fn compile(pattern: &str, bytes_max: usize) -> Result<Regex, GroupError> {
+/// Compiles a pattern, which has to match a whole name, into `bytes_max` bytes at most. `None`: it makes no sense, or is too large.
+pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
     if PATTERN_LEN_MAX < pattern.len() {
-        return Err(GroupError::InvalidPattern);
+        return None;
     }
     let pattern = translated(pattern);
+    let flags: String = flags_of(&pattern).collect();
+    let wide_max = if flags.contains('i') { FOLDED_SETS_MAX } else { WIDE_SETS_MAX };
+    if flags.contains(|flag| !"imsU-".contains(flag)) || wide_max < wide_sets_count(&pattern) {
+        return None;
+    }
     // `a)|(b` makes sense only between our brackets. A size of nothing has it read and not compiled.
     if let Err(regex::Error::Syntax(_)) = RegexBuilder::new(&pattern).size_limit(0).build() {
-        return Err(GroupError::InvalidPattern);
+        return None;
     }
-    let whole = RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(bytes_max).dfa_size_limit(bytes_max).build();
-    whole.map_err(|_| GroupError::InvalidPattern)
+    RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(bytes_max).dfa_size_limit(bytes_max).build().ok()
+}
+
+/// The letters of each `(?flags)` and `(?flags:…)`.
+fn flags_of(pattern: &str) -> impl Iterator<Item = &str> {
+    pattern.split("(?").skip(1).filter_map(|behind| {
+        let (flags, rest) = behind.split_at(behind.find(|c: char| !c.is_ascii_alphabetic() && c != '-')?);
+        rest.starts_with([')', ':']).then_some(flags)
+    })
+}
+
+/// How many sets may reach far beyond ASCII, or more: named ones, those of all but some, and ranges that end there.
+fn wide_sets_count(pattern: &str) -> usize {
+    let named: usize = [r"\p", r"\P", "[^", "[:^", r"-\x{", r"-\u", r"-\U"].iter().map(|sign| pattern.matches(sign).count()).sum();
+    named + pattern.split('-').skip(1).filter(|behind| behind.starts_with(|c: char| !c.is_ascii())).count()
 }
 
 /// What these mean in RE2.
@@ -137,9 +157,8 @@ mod tests {
 
     /// Which of these names a pattern matches; none where it is refused.
     fn check(pattern: &str, names: &[&str], expected: Option<&str>) {
-        let matched = compile(pattern, 1 << 20)
-            .ok()
-            .map(|regex| names.iter().copied().filter(|name| regex.is_match(name)).collect::<Vec<_>>().join(" "));
+        let matched =
+            compile(pattern, 1 << 20).map(|regex| names.iter().copied().filter(|name| regex.is_match(name)).collect::<Vec<_>>().join(" "));
         assert_eq!(matched.as_deref(), expected, "{pattern} is {}", translated(pattern));
     }
 
@@ -185,5 +204,12 @@ mod tests {
         }
         // Reading it would take minutes.
         check(&r"\pL|".repeat(300_000), &["b"], None);
+        // Each of these would take 10 ms.
+        for wide in [r"\p{Any}", r"[\D]", "[[:^alpha:]]", r"[\x00-\x{10FFFF}]", "[a-\u{10FFFF}]"] {
+            check(&format!("(?i){}", format!("{wide}|").repeat(8)), &["b"], Some(if wide.contains("alpha") { "" } else { "b" }));
+            check(&format!("(?i){}", format!("{wide}|").repeat(9)), &["b"], None);
+        }
+        // RE2 has no such flag, behind which sets could hide.
+        check("(?x) b", &["b"], None);
     }
 }
