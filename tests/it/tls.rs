@@ -10,7 +10,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
-use crate::support::{LONG, Node};
+use crate::support::{LONG, Node, until};
 
 fn pem(name: &str) -> String {
     format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"))
@@ -141,9 +141,11 @@ fn who_asked_for_a_name_is_told_that_name() {
 #[test]
 fn a_certificate_says_who_a_client_is() {
     let folder = tempfile::tempdir().unwrap();
+    let trusted = folder.path().join("trusted.pem");
+    std::fs::copy(pem("ca"), &trusted).unwrap();
     let settings = [
         format!("ssl.keystore.location={}", key_store(folder.path(), "localhost")),
-        format!("ssl.truststore.location={}", pem("ca")),
+        format!("ssl.truststore.location={}", trusted.display()),
         "ssl.client.auth=required".to_owned(),
         "ssl.principal.mapping.rules=RULE:CN=(.*)/the $1/".to_owned(),
         "authorizer.class.name=StandardAuthorizer".to_owned(),
@@ -153,8 +155,18 @@ fn a_certificate_says_who_a_client_is() {
     let node = Node::start_with(&arguments);
     let (certificate, key) = (format!("ssl.certificate.location={}", pem("client")), format!("ssl.key.location={}", pem("client-key")));
     said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "create", "t"], ""), "");
-    said(&klog(&node, &["security.protocol=SSL"], &["topic", "create", "u"], ""), "ertificate");
-    for (setting, told) in [("ssl.keystore.location=/no/such", "/no/such"), ("ssl.keystore.type=PKCS12", "klog reads PEM")] {
+    said(&klog(&node, &["security.protocol=SSL"], &["topic", "create", "u"], ""), "ssl.certificate.location");
+    // Who is trusted changes with the file; one that makes no sense is told, and changes nothing.
+    std::fs::write(&trusted, "no PEM").unwrap();
+    said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "");
+    until("the node says so", LONG, || node.stderr().contains("the certificates from before serve on").then_some(()));
+    std::fs::copy(pem("self-signed"), &trusted).unwrap();
+    said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "does not take our certificate");
+    for (setting, told) in [
+        ("ssl.keystore.location=/no/such", "/no/such"),
+        ("ssl.keystore.type=PKCS12", "klog reads PEM"),
+        ("sasl.enabled.mechanisms=,", "klog has no ','"),
+    ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--set", &settings[0], "--set", setting, "--data"]).arg(folder.path().join("no"));
         said(&command.timeout(LONG).output().unwrap(), told);

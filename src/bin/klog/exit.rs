@@ -143,14 +143,9 @@ fn sentence(error: &anyhow::Error) -> String {
 pub fn of_client(error: &ClientError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
-        // Brokers that want to know who asks give no reason.
-        ClientError::NoBroker { tried } if tried.iter().any(|tried| tried.reason.ends_with("closed the connection")) => {
-            failed("unreachable").hint("does it want a login or TLS? -X security.protocol=SASL_PLAINTEXT, SSL or SASL_SSL")
+        ClientError::NoBroker { tried } => {
+            failed("unreachable").hint(tried.iter().find_map(|tried| hint_of_reason(&tried.reason)).unwrap_or(how_to_start()))
         }
-        ClientError::NoBroker { tried } if tried.iter().any(|tried| tried.reason.ends_with("tls handshake eof")) => {
-            failed("unreachable").hint("it may speak no TLS: -X security.protocol=PLAINTEXT or SASL_PLAINTEXT")
-        }
-        ClientError::NoBroker { .. } => failed("unreachable").hint(how_to_start()),
         // Whoever was named with -b answered; this is where brokers say that they are.
         ClientError::Connect { .. } => failed("unreachable").hint(
             "it is down, or brokers give an address that does not lead to them from here: advertised.listeners, klog serve --advertise",
@@ -200,6 +195,24 @@ fn of_property(error: &ConfigError, message: String) -> Failure {
     }
 }
 
+/// What to do where a broker is there, and the reason for which it was not reached has these words.
+fn hint_of_reason(reason: &str) -> Option<&'static str> {
+    const OWN: &str = "it does not take our certificate: -X ssl.certificate.location=FILE and -X ssl.key.location=FILE name it and its key";
+    const HINTS: &[(&str, &str)] = &[
+        // Brokers that want to know who asks give no reason.
+        ("closed the connection", "does it want a login or TLS? -X security.protocol=SASL_PLAINTEXT, SSL or SASL_SSL"),
+        ("tls handshake eof", "it may speak no TLS: -X security.protocol=PLAINTEXT or SASL_PLAINTEXT"),
+        ("reset by peer", "it may speak another protocol: -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
+        ("UnknownIssuer", "-X ssl.ca.location=FILE names who vouches for its certificate"),
+        ("not valid for name", "-b has to name it as its certificate does"),
+        ("invalid peer certificate", "its certificate has to be renewed, or a clock to be set"),
+        ("fatal alert: Certificate", OWN),
+        ("fatal alert: UnknownCA", OWN),
+        ("KeyMismatch", "the key of ssl.key.location is not that of ssl.certificate.location"),
+    ];
+    HINTS.iter().find(|(words, _)| reason.contains(words)).map(|(_, hint)| *hint)
+}
+
 fn how_to_start() -> &'static str {
     match cli::is_verb("cluster") {
         true => "klog serve starts a node here, klog cluster up a local cluster; -b HOST:PORT names other brokers",
@@ -230,7 +243,7 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
             "the brokers have no authorizer: klog serve --set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         ),
         (ErrorCode::TopicAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --topic TOPIC"),
-        (ErrorCode::GroupAuthorizationFailed, "somebody who may has to allow it: klog acl add read --user NAME --group GROUP"),
+        (ErrorCode::GroupAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --group GROUP"),
         (ErrorCode::TransactionalIdAuthorizationFailed, "somebody who may has to allow it: klog acl add write --user NAME --txn-id ID"),
         (
             ErrorCode::ClusterAuthorizationFailed,

@@ -61,7 +61,7 @@ pub async fn serve(node: Arc<Node>, stream: Arc<TcpStream>, peer: SocketAddr, lo
     let mut line = match &cx.node.tls {
         None => Line::plain(stream),
         Some(tls) => {
-            let Some(line) = tls.admit(stream).await else { return };
+            let Some(line) = tls.admit(stream, cx.node.partitions.notices()).await else { return };
             if let Some(certificate) = line.certificate() {
                 let Some(user) = tls.user_of(certificate) else { return };
                 cx.user = user.into();

@@ -71,9 +71,12 @@ pub struct Node {
 
 /// How clients are to log in. It counts what the node was started with, so that nobody locks all others out while it runs.
 fn sasl_of(config: &ServerConfig) -> Result<Vec<SaslMechanism>, StartError> {
-    let Some(names) = config.settings.get("sasl.enabled.mechanisms") else { return Ok(Vec::new()) };
-    let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
-    names.map(|name| SaslMechanism::of_name(name).ok_or_else(|| StartError::NoSuchLogin { name: name.to_owned() })).collect()
+    let Some(list) = config.settings.get("sasl.enabled.mechanisms").filter(|list| !list.is_empty()) else { return Ok(Vec::new()) };
+    let no_such = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
+    let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
+    let ways: Vec<SaslMechanism> = names.map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name))).collect::<Result<_, _>>()?;
+    // Commas alone are a list that has lost its names, and no wish to let everybody in.
+    if ways.is_empty() { Err(no_such(&format!("'{list}'"))) } else { Ok(ways) }
 }
 
 impl Node {

@@ -1,4 +1,4 @@
-//! What a node has found in its data folder that its operator has to know, and no client is told.
+//! What a node has found in its files that its operator has to know, and no client is told.
 //! Owns the words, and that nothing is said twice; must never know where they are written.
 
 use std::collections::BTreeSet;
@@ -23,6 +23,8 @@ pub(super) enum Notice {
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]
     Coordinator { folder: PathBuf, why: String },
+    #[error("{0}; the certificates from before serve on")]
+    Renewal(std::io::Error),
 }
 
 /// Those of a node.

@@ -2,19 +2,19 @@
 //! client is by its certificate. Must never know what is said under it.
 
 use std::io;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 
 use crate::access::{SubjectRules, subject_of};
 use crate::client::security::{authorities, bad, certificate_and_key, provider};
 use crate::config::Settings;
 
 use super::line::Line;
+use super::notices::{Notice, Notices};
 
 /// How long a client may take to agree on TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
@@ -28,8 +28,8 @@ const CLIENTS: &str = "ssl.client.auth";
 pub struct Tls {
     settings: Settings,
     rules: SubjectRules,
-    /// When the certificate was written, and what was made of it.
-    made: Mutex<(Option<SystemTime>, Arc<ServerConfig>)>,
+    /// When key store and trust store were written, and what was made of them.
+    made: Mutex<([Option<SystemTime>; 2], Arc<ServerConfig>)>,
 }
 
 fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
@@ -62,43 +62,46 @@ impl Tls {
         }
         let rules = SubjectRules::read(set(settings, "ssl.principal.mapping.rules").unwrap_or("DEFAULT"));
         let rules = rules.map_err(|error| bad(error, "ssl.principal.mapping.rules"))?;
-        let made = Mutex::new((written(own), server_config(settings, own)?));
+        let made = Mutex::new((written(settings), server_config(settings, own)?));
         Ok(Some(Tls { settings: settings.clone(), rules, made }))
     }
 
-    /// The present certificate. One that was renewed is taken without a start; until it can be read the one before serves on.
-    fn config(&self) -> Arc<ServerConfig> {
+    /// The present certificates. Renewed ones are taken without a start; until they can be used those before serve on.
+    fn config(&self, notices: &Notices) -> Arc<ServerConfig> {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         let own = set(&self.settings, OWN).expect("without it there is no TLS");
-        let now = written(own);
-        if now != made.0
-            && let Ok(config) = server_config(&self.settings, own)
-        {
-            *made = (now, config);
+        let now = written(&self.settings);
+        if now != made.0 {
+            match server_config(&self.settings, own) {
+                Ok(config) => *made = (now, config),
+                Err(error) => notices.add(&Notice::Renewal(error)),
+            }
         }
         Arc::clone(&made.1)
     }
 
     /// Agrees on TLS with a client; `None` where that fails.
-    pub async fn admit(&self, socket: Arc<TcpStream>) -> Option<Line> {
-        tokio::time::timeout(HANDSHAKE_MAX, Line::secure(socket, self.config())).await.ok()?.ok()
+    pub async fn admit(&self, socket: Arc<TcpStream>, notices: &Notices) -> Option<Line> {
+        tokio::time::timeout(HANDSHAKE_MAX, Line::secure(socket, self.config(notices))).await.ok()?.ok()
     }
 
     /// The user that a certificate is for; `None` where no rule makes one of it.
     pub fn user_of(&self, certificate: &[u8]) -> Option<String> {
-        self.rules.user_of(&subject_of(certificate)?)
+        // Between nodes no name stands for ANONYMOUS.
+        self.rules.user_of(&subject_of(certificate)?).filter(|user| !user.is_empty())
     }
 }
 
-fn written(file: &str) -> Option<SystemTime> {
-    std::fs::metadata(Path::new(file)).and_then(|file| file.modified()).ok()
+fn written(settings: &Settings) -> [Option<SystemTime>; 2] {
+    [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).and_then(|file| file.modified()).ok())
 }
 
 fn server_config(settings: &Settings, own: &str) -> io::Result<Arc<ServerConfig>> {
     let provider = provider();
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| bad(error, "TLS"))?;
-    let builder = match set(settings, CLIENTS).unwrap_or("none") {
+    let asked = set(settings, CLIENTS).unwrap_or("none");
+    let builder = match asked {
         "none" => builder.with_no_client_auth(),
         asked => {
             let trusted = set(settings, TRUSTED).ok_or_else(|| bad(format!("{TRUSTED} has to name who may vouch for clients"), CLIENTS))?;
@@ -108,5 +111,27 @@ fn server_config(settings: &Settings, own: &str) -> io::Result<Arc<ServerConfig>
         }
     };
     let (certificates, key) = certificate_and_key(own, own)?;
-    Ok(Arc::new(builder.with_single_cert(certificates, key).map_err(|error| bad(error, own))?))
+    let mut config = builder.with_single_cert(certificates, key).map_err(|error| bad(error, own))?;
+    if asked != "none" {
+        // Who resumes a session shows no certificate, so one that has expired would be good for ever.
+        (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    }
+    Ok(Arc::new(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sessions_are_not_resumed_where_a_certificate_says_who_a_client_is() {
+        let pem = |name: &str| format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let own = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&own, ["localhost-key", "localhost"].map(|name| std::fs::read(pem(name)).expect("reads")).concat()).expect("writes");
+        for (asked, resumes) in [("none", true), ("requested", false), ("required", false)] {
+            let settings = Settings::from([(CLIENTS.to_owned(), asked.to_owned()), (TRUSTED.to_owned(), pem("ca"))]);
+            let config = server_config(&settings, &own.path().to_string_lossy()).expect("is made");
+            assert_eq!(config.session_storage.can_cache() || config.ticketer.enabled(), resumes, "{asked}");
+        }
+    }
 }

@@ -23,7 +23,9 @@ pub async fn log_in(connection: &Connection, config: &SecurityConfig) -> Result<
         ErrorCode::UnsupportedSaslMechanism => {
             return Err(refused(format!("it has no {}, only {}", mechanism.name(), hello.mechanisms.join(", "))));
         }
-        ErrorCode::IllegalSaslState => return Err(refused("nobody has to log in there: security.protocol=PLAINTEXT".to_owned())),
+        ErrorCode::IllegalSaslState => {
+            return Err(refused("nobody has to log in there: security.protocol=PLAINTEXT, or SSL under TLS".to_owned()));
+        }
         code => return Err(refused(code.to_string())),
     }
     let say = async |message: String| {
