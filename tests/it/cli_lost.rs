@@ -60,8 +60,6 @@ fn records_that_go_between_two_runs_are_told() {
     let both = ["topic copy t c --txn id".to_owned(), format!("mirror {} {}", watched.address, other.address())];
     ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&watched.node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
-    // As a copy leaves it that is killed early.
-    ok(&watched.node, &["topic", "create", "c"], b"");
     for words in &both {
         let (code, said) = through(&watched, words, b"");
         assert!(code == Some(0) && !said.contains("left out"), "{words}: {said}");

@@ -37,9 +37,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let txn = text(matches, "txn");
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
-    let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-    let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from)
-        || (earlier.is_some() && is_just_made(&session, &to, count)?);
+    let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
@@ -57,6 +55,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             there.partitions.len()
         }
         None => {
+            let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
             let mut new = like(&session, &source)?;
             new.name = to.to_string();
             new.partitions = Some(count);
@@ -123,13 +122,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if txn.is_some() { failure.hint("the same command goes on from there") } else { failure }
     });
     done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
-}
-
-/// Whether a topic is as a run leaves it that ends between making it and its first commit: with so many partitions, and never written to.
-fn is_just_made(session: &Session, topic: &TopicName, partitions_count: i32) -> anyhow::Result<bool> {
-    let tps = place::partitions_of(session, topic.as_str(), None)?;
-    let ends = Ends::read(session, &tps)?;
-    Ok(i32::try_from(tps.len()) == Ok(partitions_count) && tps.iter().all(|tp| ends.of(tp).is_some_and(|(_, end)| end == Offset::ZERO)))
 }
 
 /// How far the runs with this transactional id came on their way to this target.
