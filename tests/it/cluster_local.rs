@@ -678,7 +678,8 @@ fn without_its_state_file_a_running_cluster_is_found() {
     // Without the whole folder, too: who named it finds it, and so does who named none.
     for words in ["down dev", "down"] {
         place.cluster("up -d -n 1 --port auto").good();
-        fs::remove_dir_all(place.clusters().join("dev")).unwrap();
+        // The node may write a file meanwhile.
+        until("the folder is gone", LONG, || fs::remove_dir_all(place.clusters().join("dev")).ok());
         place.cluster(words).good();
         assert_eq!(place.nodes(), []);
         place.cluster("rm -y").good();
