@@ -340,6 +340,9 @@ impl Log {
     /// Writes the producers' state as of the end of the log, where it is known. A file of that name is from an earlier life.
     pub(super) fn take_snapshot(&mut self) -> io::Result<()> {
         if self.snapshot_at != Some(self.end) && !self.is_half_cut {
+            // No start looks for aborted transactions before a snapshot.
+            let aborted = Kind::TxnIndex.path(&self.folder, self.active().base);
+            self.active_mut().aborted.write(&aborted)?;
             write_file(&Kind::Snapshot.path(&self.folder, self.end), &snapshot::to_bytes(&self.producers))?;
             let before = self.snapshot_at.replace(self.end);
             self.drop_snapshots(before);

@@ -18,8 +18,8 @@ pub enum LogError {
         /// What it said.
         source: io::Error,
     },
-    /// A flush failed before: what is on the disk is not known any more, so nothing is written until the node starts again.
-    #[error("the log is closed for writing since a flush of it failed")]
+    /// A write, a flush or a compaction's exchange failed before: what is on the disk is not known any more, so nothing is written until the node starts again.
+    #[error("the log is closed for writing since the disk failed for it, until the node starts again")]
     Poisoned,
     /// Bytes amid a log are no batch, and to end it there would lose what no other node has.
     #[error("{} is damaged at byte {position}, and whole records follow: klog log repair takes the damage out and keeps them", path.display())]
@@ -52,7 +52,7 @@ pub enum AppendError {
     #[error("the log cannot be written: {0}")]
     Io(#[from] io::Error),
     /// See [`LogError::Poisoned`].
-    #[error("the log is closed for writing since a flush of it failed")]
+    #[error("the log is closed for writing since the disk failed for it, until the node starts again")]
     Poisoned,
     /// The producer's sequence does not follow its last one.
     #[error("producer {producer_id}: sequence {sequence} does not follow {last_sequence}")]

@@ -266,8 +266,10 @@ impl DataFolder {
 
     /// Writes a checkpoint. It is an optimisation, but one that must not be read half: it is replaced whole, and synced.
     pub fn write_checkpoint(&self, which: Checkpoint, offsets: &Offsets) -> Result<(), FolderError> {
-        let mut text = format!("0\n{}\n", offsets.len());
-        for (tp, offset) in offsets {
+        // A log of which nothing is noted begins at 0. The shorter the file, the more likely it can be written on a full disk.
+        let lines = offsets.iter().filter(|(_, offset)| which != Checkpoint::LogStart || Offset::ZERO < **offset);
+        let mut text = format!("0\n{}\n", lines.clone().count());
+        for (tp, offset) in lines {
             let _ = writeln!(text, "{} {} {offset}", tp.topic, tp.partition);
         }
         let path = self.path.join(which.name());

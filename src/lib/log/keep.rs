@@ -323,7 +323,8 @@ impl Log {
     /// Removes all segments from the `keep`th on, the last one first: whatever ends this amid them leaves a log without a hole.
     pub(super) fn remove_from(&mut self, keep: usize) -> Result<(), LogError> {
         while let Some(base) = self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base) {
-            remove_segment(&self.folder, base)?;
+            // Some of its files may be gone, which only a start mends.
+            remove_segment(&self.folder, base).inspect_err(|_| self.poisoned = true)?;
             self.segments.pop();
             self.ends_at_most(base);
         }
@@ -350,8 +351,9 @@ impl Log {
 }
 
 /// Removes the files of a segment that nobody reads. The log goes last: where another one cannot be removed, the segment is still there.
+/// Its index goes first, without which a start reads all of it and finds its aborted transactions again.
 pub(super) fn remove_segment(folder: &Path, base: Offset) -> Result<(), LogError> {
-    for kind in Kind::OF_SEGMENT.into_iter().rev() {
+    for kind in [Kind::Index, Kind::TimeIndex, Kind::TxnIndex, Kind::Log] {
         set_aside(kind.path(folder, base))?.map_or(Ok(()), std::fs::remove_file).map_err(io_at(folder))?;
     }
     Ok(())

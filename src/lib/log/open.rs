@@ -28,7 +28,7 @@ use super::segment::{FileLens, Kind, Segment};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
-use crate::os::{LogFile, remove_tree, write_file};
+use crate::os::{LogFile, overwrite_if_full, remove_tree, write_file};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError};
 
@@ -144,8 +144,8 @@ impl Log {
         }
         log.epochs.advance(start);
         if log.epochs.truncate(end) || is_learnt {
-            let path = log.folder.join(EPOCH_FILE);
-            write_file(&path, log.epochs.to_text().as_bytes()).map_err(io_at(path))?;
+            let (path, text) = (log.folder.join(EPOCH_FILE), log.epochs.to_text().into_bytes());
+            write_file(&path, &text).or_else(|error| overwrite_if_full(error, &path, &text)).map_err(io_at(path))?;
         }
         log.open_producers(listing.snapshots, now)?;
         Ok(log)

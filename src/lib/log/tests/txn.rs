@@ -1,5 +1,7 @@
 //! Transactions in a log: who may write, which markers end them, what readers are told, and what compaction and restarts leave of them.
 
+use std::path::PathBuf;
+
 use super::*;
 use crate::wire::records::BatchHeader;
 
@@ -272,5 +274,46 @@ fn among_many_aborted_transactions_a_reader_is_told_those_that_it_meets() {
     for from in 0..200 {
         let told = log.aborted(offset(from), offset(from + 1)).expect("reads");
         assert_eq!(told.iter().map(|txn| txn.producer_id).collect::<Vec<_>>(), [from / 2], "from {from}");
+    }
+}
+
+/// A log with one aborted transaction, whose index is at the path that `before` gets; it is from 0 to 1.
+fn with_aborted(folder: &Path, before: impl FnOnce(&Path)) -> (Log, PathBuf) {
+    let mut log = open(folder, &config(&[("index.interval.bytes", "0")]), CLEAN);
+    let index = log.folder().join(format!("{:020}.txnindex", 0));
+    before(&index);
+    append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
+    append(&mut log, &marker(0, 0, false, false)).expect("ends");
+    (0..3).for_each(|_| _ = append(&mut log, &batch(&[b"behind it"], NOW.0)).expect("appends"));
+    (log, index)
+}
+
+fn aborted_after_a_crash(log: Log, folder: &Path) -> Vec<(i64, i64)> {
+    drop(log);
+    let log = open(folder, &config(&[]), DIED);
+    log.aborted(Offset::ZERO, log.end()).expect("reads").iter().map(|aborted| (aborted.first, aborted.last)).collect()
+}
+
+#[test]
+fn what_was_aborted_while_its_index_took_nothing_stays_so() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (mut log, index) = with_aborted(folder.path(), |index| std::fs::create_dir(index).expect("makes"));
+    log.roll(NOW).expect_err("the index cannot be written");
+    std::fs::remove_dir(index).expect("removes");
+    assert_eq!(aborted_after_a_crash(log, folder.path()), [(0, 1)]);
+}
+
+#[test]
+fn what_was_aborted_stays_so_in_a_segment_that_is_half_removed() {
+    for stuck in ["index", "timeindex", "txnindex", "log"] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (mut log, index) = with_aborted(folder.path(), |_| ());
+        log.roll(NOW).expect("rolls");
+        let in_the_way = index.with_extension(format!("{stuck}.deleted"));
+        std::fs::create_dir(&in_the_way).expect("makes");
+        log.truncate_fully_and_start_at(offset(100), NOW).expect_err("a file does not go");
+        assert!(log.is_poisoned(), "{stuck}");
+        std::fs::remove_dir(in_the_way).expect("removes");
+        assert_eq!(aborted_after_a_crash(log, folder.path()), [(0, 1)], "{stuck}");
     }
 }
