@@ -49,7 +49,10 @@ impl Staged {
     }
 
     fn put(&mut self, at: TopicPartition, producer_id: i64, append: AppendId, committed: Committed) {
-        self.waiting.entry(at).or_default().push(Waiting { producer_id, append, committed });
+        let waiting = self.waiting.entry(at).or_default();
+        // A commit may name a partition any number of times: the last counts, as it does for who reads the log.
+        waiting.pop_if(|last| last.producer_id == producer_id && last.append == append);
+        waiting.push(Waiting { producer_id, append, committed });
     }
 
     /// The append is committed: earlier ones of the transaction for the same partition have no say any more.

@@ -19,7 +19,7 @@ use super::assign::Assignor;
 use super::member::{Consumer, Holds, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{Consumers, gone, session_timeout_ms};
-use crate::types::{TopicPartition, limits};
+use crate::types::{PartitionIndex, TopicPartition, limits};
 use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 
 /// Which ways groups may go while members are in them (`group.consumer.migration.policy`).
@@ -49,6 +49,8 @@ impl Group {
                 }
             }
             (consumers.epoch, consumers.assigned_epoch) = (self.generation, self.generation);
+            let (members, owned): (Vec<Consumer>, Vec<BTreeSet<Slot>>) = members.into_iter().unzip();
+            let ids: Vec<MemberId> = members.iter().map(|member| member.id.clone()).collect();
             for mut member in members {
                 consumers.subscriptions.add(&member.says, turn.cluster);
                 consumers.by_instance.extend(member.says.instance.clone().map(|instance| (instance, member.id.clone())));
@@ -58,6 +60,11 @@ impl Group {
                 member.target = member.current.assigned.keys().copied().collect();
                 consumers.members.insert(member.id.clone(), member);
             }
+            // A static member that comes back reads nothing new, so nothing else would finish what the classic group had begun.
+            if self.phase != Phase::Stable || !consumers.has_all_given(turn.cluster) {
+                consumers.epoch = consumers.epoch.next();
+            }
+            ids.iter().zip(owned).for_each(|(id, owned)| consumers.keep_owned(id, owned));
         }
         // Whom it waits for may have gone again, while it waits on.
         turn.timers.disarm(&self.id, Timer::Join, &mut self.join_timer);
@@ -94,14 +101,15 @@ impl Group {
         self.consumers = consumers;
     }
 
-    /// Its classic members as the coordinator takes them; none where one of them runs an assignor whose words only its like understands.
-    fn as_consumers(&self, cluster: &ClusterView) -> Option<Vec<Consumer>> {
+    /// Its classic members as the coordinator takes them, each with what it said last that it owns; none where one of them runs an assignor
+    /// whose words only its like understands.
+    fn as_consumers(&self, cluster: &ClusterView) -> Option<Vec<(Consumer, BTreeSet<Slot>)>> {
         // A rebalance that was broken off has dropped all assignments, while cooperative members read on in what they said they own.
         let by_own_word = self.phase != Phase::Stable && self.members.iter().all(|member| member.assignment.is_empty());
         self.members.iter().map(|member| self.as_consumer(member, by_own_word, cluster)).collect()
     }
 
-    fn as_consumer(&self, member: &Member, by_own_word: bool, cluster: &ClusterView) -> Option<Consumer> {
+    fn as_consumer(&self, member: &Member, by_own_word: bool, cluster: &ClusterView) -> Option<(Consumer, BTreeSet<Slot>)> {
         let protocol = self.protocol.as_ref().or_else(|| member.protocols().first().map(|protocol| &protocol.name))?;
         let subscription = Subscription::decode(member.metadata(protocol)).ok()?;
         let assigned = if by_own_word { subscription.owned.clone() } else { decode_assignment(member.assignment.clone()).ok()? };
@@ -117,7 +125,7 @@ impl Group {
         consumer.current.epoch = self.generation;
         consumer.current.previous_epoch = self.generation;
         consumer.current.assigned = slots(assigned, cluster).into_iter().map(|slot| (slot, self.generation)).collect();
-        Some(consumer)
+        Some((consumer, slots(subscription.owned, cluster)))
     }
 
     /// Whether only members of the classic protocol are left, and the group may go back to it.
@@ -138,7 +146,9 @@ impl Group {
         let mut assignments = BTreeMap::new();
         for (id, member) in consumers.members {
             records.extend(gone(&self.id, &id));
-            let assignment = encode_assignment(&named(member.target.iter(), turn.cluster));
+            // What it holds, not what it was to get: the group may change over again before it has rebalanced.
+            let held: BTreeSet<&Slot> = member.current.assigned.keys().chain(member.current.revoking.keys()).collect();
+            let assignment = encode_assignment(&named(held.into_iter(), turn.cluster));
             assignments.insert(id.clone(), assignment.clone());
             self.members.insert(Member::from_consumer(id, member.says, assignment));
         }
@@ -310,10 +320,30 @@ impl Group {
 }
 
 impl Consumers {
+    /// Whether each partition that somebody is subscribed to has an owner.
+    fn has_all_given(&self, cluster: &ClusterView) -> bool {
+        let mut topics = self.subscriptions.all().into_iter().filter_map(|name| cluster.topic(name));
+        topics.all(|(id, count)| (0..count).filter_map(PartitionIndex::new).all(|index| !self.owners.is_free(&(id, index))))
+    }
+
+    /// What a cooperative leader has taken from a member is nobody's for a round, and the member reads on in it until it joins again.
+    fn keep_owned(&mut self, id: &MemberId, owned: BTreeSet<Slot>) {
+        let Some(member) = self.members.get_mut(id) else { return };
+        for slot in owned {
+            if self.owners.is_free(&slot) {
+                self.owners.take(slot, id);
+                member.current.assigned.insert(slot, member.current.epoch);
+            }
+        }
+    }
+
     /// Whether there is a protocol that a classic consumer can run with all others of its kind, for the day on which they are alone.
     fn can_run(&self, protocols: &[Protocol]) -> bool {
-        let others = || self.members.values().filter_map(|member| member.says.classic.as_ref());
-        protocols.iter().any(|one| others().all(|other| other.protocols.iter().any(|protocol| protocol.name == one.name)))
+        let mut common: BTreeSet<_> = protocols.iter().map(|protocol| &protocol.name).collect();
+        for other in self.members.values().filter_map(|member| member.says.classic.as_ref()) {
+            common = other.protocols.iter().map(|protocol| &protocol.name).filter(|name| common.contains(name)).collect();
+        }
+        !common.is_empty()
     }
 
     fn leaving(&self, leaving: &Leaving) -> Result<MemberId, GroupError> {

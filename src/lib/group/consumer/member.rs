@@ -150,7 +150,6 @@ impl Consumer {
         let Consumer { id, says, current, target, .. } = self;
         let reads = |slot: &Slot| reads(says, slot);
         let mut has_changed = false;
-        let mut epoch = current.epoch;
         let excess: Vec<Slot> = current.assigned.keys().filter(|slot| !(target.contains(slot) && reads(slot))).copied().collect();
         if current.state == State::Unrevoked {
             if holds.any(current.revoking.keys()) {
@@ -164,14 +163,14 @@ impl Consumer {
             }
             std::mem::take(&mut current.revoking).keys().for_each(|slot| owners.release(slot, id));
             has_changed = true;
-            epoch = current.epoch.next().min(to);
         }
         if !excess.is_empty() && holds.any(&excess) {
             for slot in excess {
                 let since = current.assigned.remove(&slot).unwrap_or_default();
                 current.revoking.insert(slot, since);
             }
-            current.enter(epoch, State::Unrevoked);
+            // In the same epoch: one whose answer gets lost says again that it holds these, and would be fenced in the one before.
+            current.state = State::Unrevoked;
             return true;
         }
         for slot in &excess {
