@@ -113,6 +113,25 @@ async fn producers(nodes: &Nodes, number: i32) -> Vec<(i64, i32, i64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn aborted_transactions_count_towards_the_size_of_an_answer() {
+    let mut nodes = Nodes::start(3, &["broker.session.timeout.ms=600000"]).await;
+    create(&nodes).await;
+    let leader = leader(&nodes).await;
+    for producer_id in 0..20 {
+        write(&nodes, leader, producer_id, 0).await;
+    }
+    for producer_id in 0..20 {
+        assert_eq!(end(&nodes, leader, producer_id, false).await, ErrorCode::None);
+    }
+    let mut request = k01::FetchRequest { max_bytes: 10_000, ..fetch(19, 0) };
+    request.topics[0].partitions = vec![k01::RequestPartition { fetch_offset: 19, partition_max_bytes: 100, ..Default::default() }; 1000];
+    let answer = nodes.ask(leader, 11, &request).await;
+    let aborted_count = answer.responses[0].partitions.iter().flat_map(|partition| partition.aborted_transactions.iter().flatten()).count();
+    assert!((20..10_000 / 16).contains(&aborted_count), "{aborted_count}");
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_outlives_its_partitions_leader() {
     let mut nodes = Nodes::start(3, &["broker.session.timeout.ms=600000"]).await;
     create(&nodes).await;

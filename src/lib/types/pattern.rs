@@ -1,14 +1,20 @@
 //! Patterns of names as clients write them: in the language of RE2, which Kafka's brokers use. Ours is nearly the same one; this owns the
 //! differences, and that no pattern takes long to read. Must never know whose names they are.
 
+use std::convert::Infallible;
+
 use regex::{Regex, RegexBuilder, escape};
+use regex_syntax::ast::parse::Parser;
+use regex_syntax::ast::{self, Ast, ClassAsciiKind, ClassSetItem, Flag};
 
 /// The longest pattern, in bytes: some thousand names one beside the other. A coordinator does nothing else while it reads one.
 const PATTERN_LEN_MAX: usize = 64 << 10;
-/// The most sets in a pattern that may hold much of Unicode: each takes some KiB while it is read.
-const WIDE_SETS_MAX: usize = 1000;
-/// The same where case is ignored: each takes up to 10 ms then, which no limit of the `regex` crate bounds.
-const FOLDED_SETS_MAX: usize = 8;
+/// How many characters there are.
+const ALL: u64 = char::MAX as u64;
+/// The most characters that the sets of a pattern may be made of, together: a named one such as `\pL` takes some KiB while it is read.
+const SPAN_MAX: u64 = 1000 * ALL;
+/// The same where case is ignored: that takes 10 ms for all characters, which no limit of the `regex` crate bounds.
+const FOLDED_SPAN_MAX: u64 = 8 * ALL + ALL / 2;
 
 /// Compiles a pattern, which has to match a whole name, into `bytes_max` bytes at most. `None`: it makes no sense, or is too large.
 pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
@@ -16,30 +22,53 @@ pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
         return None;
     }
     let pattern = translated(pattern);
-    let flags: String = flags_of(&pattern).collect();
-    let wide_max = if flags.contains('i') { FOLDED_SETS_MAX } else { WIDE_SETS_MAX };
-    if flags.contains(|flag| !"imsU-".contains(flag)) || wide_max < wide_sets_count(&pattern) {
-        return None;
-    }
-    // `a)|(b` makes sense only between our brackets. A size of nothing has it read and not compiled.
-    if let Err(regex::Error::Syntax(_)) = RegexBuilder::new(&pattern).size_limit(0).build() {
+    // Read by itself: `a)|(b` makes sense only between our brackets.
+    let Ok(cost) = ast::visit(&Parser::new().parse(&pattern).ok()?, Cost::default());
+    if cost.span > if cost.folds { FOLDED_SPAN_MAX } else { SPAN_MAX } {
         return None;
     }
     RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(bytes_max).dfa_size_limit(bytes_max).build().ok()
 }
 
-/// The letters of each `(?flags)` and `(?flags:…)`.
-fn flags_of(pattern: &str) -> impl Iterator<Item = &str> {
-    pattern.split("(?").skip(1).filter_map(|behind| {
-        let (flags, rest) = behind.split_at(behind.find(|c: char| !c.is_ascii_alphabetic() && c != '-')?);
-        rest.starts_with([')', ':']).then_some(flags)
-    })
+/// What it takes to compile a pattern, at most.
+#[derive(Default)]
+struct Cost {
+    /// Whether case is ignored anywhere.
+    folds: bool,
+    /// How many characters its sets are made of. `[^a]` is made of one, for it is turned round last.
+    span: u64,
 }
 
-/// How many sets may reach far beyond ASCII, or more: named ones, those of all but some, and ranges that end there.
-fn wide_sets_count(pattern: &str) -> usize {
-    let named: usize = [r"\p", r"\P", "[^", "[:^", r"-\x{", r"-\u", r"-\U"].iter().map(|sign| pattern.matches(sign).count()).sum();
-    named + pattern.split('-').skip(1).filter(|behind| behind.starts_with(|c: char| !c.is_ascii())).count()
+impl ast::Visitor for Cost {
+    type Output = Cost;
+    type Err = Infallible;
+
+    fn finish(self) -> Result<Cost, Infallible> {
+        Ok(self)
+    }
+
+    fn visit_pre(&mut self, part: &Ast) -> Result<(), Infallible> {
+        let flags = match part {
+            Ast::Flags(set) => Some(&set.flags),
+            Ast::Group(group) => group.flags(),
+            _ => None,
+        };
+        self.folds |= flags.and_then(|flags| flags.flag_state(Flag::CaseInsensitive)) == Some(true);
+        self.span += if matches!(part, Ast::ClassUnicode(_) | Ast::ClassPerl(_)) { ALL } else { 0 };
+        Ok(())
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
+        self.span += match item {
+            ClassSetItem::Empty(_) | ClassSetItem::Literal(_) | ClassSetItem::Union(_) => 0,
+            ClassSetItem::Range(range) => u64::from(range.end.c).saturating_sub(range.start.c.into()),
+            ClassSetItem::Ascii(set) if !set.negated => 0,
+            // Only what stands for `\w` and its like lies within another set, and holds none itself.
+            ClassSetItem::Bracketed(set) if !set.negated => 0,
+            ClassSetItem::Ascii(_) | ClassSetItem::Bracketed(_) | ClassSetItem::Unicode(_) | ClassSetItem::Perl(_) => ALL,
+        };
+        Ok(())
+    }
 }
 
 /// What these mean in RE2.
@@ -123,11 +152,9 @@ fn push_class<'a>(text: &'a str, out: &mut String) -> &'a str {
             return behind;
         }
         is_first = false;
-        if rest.starts_with("[:")
-            && let Some(end) = rest.find(":]")
-        {
-            out.push_str(&rest[..end + 2]);
-            rest = &rest[end + 2..];
+        if let Some(behind) = behind_named_set(rest) {
+            out.push_str(&rest[..rest.len() - behind.len()]);
+            rest = behind;
             continue;
         }
         let is_set = rest.starts_with('\\') && rest[1..].starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P']);
@@ -139,6 +166,13 @@ fn push_class<'a>(text: &'a str, out: &mut String) -> &'a str {
         }
     }
     rest
+}
+
+/// What is behind the `[:alpha:]` or `[:^alpha:]` that the text begins with. Any other name would be read as a set within a set.
+fn behind_named_set(text: &str) -> Option<&str> {
+    let name = text.strip_prefix("[:^").or(text.strip_prefix("[:"))?;
+    let (name, behind) = name.split_at(name.find(|c: char| !c.is_ascii_lowercase())?);
+    ClassAsciiKind::from_name(name).and(behind.strip_prefix(":]"))
 }
 
 /// Takes over one character within `[…]`, or a set of them. Returns what is behind it.
@@ -209,7 +243,11 @@ mod tests {
             check(&format!("(?i){}", format!("{wide}|").repeat(8)), &["b"], Some(if wide.contains("alpha") { "" } else { "b" }));
             check(&format!("(?i){}", format!("{wide}|").repeat(9)), &["b"], None);
         }
-        // RE2 has no such flag, behind which sets could hide.
-        check("(?x) b", &["b"], None);
+        for hiding in [r"[[:\S:]]", r"(?x:[\x00- \x{10FFFF}])"] {
+            check(&format!("(?i){}", format!("{hiding}|").repeat(20)), &["b"], None);
+        }
+        // These take no time.
+        check(&format!("(?i){}", r"[^.]\S|".repeat(100)), &["ab"], Some("ab"));
+        check(&format!(r"(?-i)\(?id:|{}", r"\pL|".repeat(9)), &["b", "id:"], Some("b id:"));
     }
 }

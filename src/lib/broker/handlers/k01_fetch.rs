@@ -36,6 +36,8 @@ const ANY_REPLICA_VERSION: i16 = 11;
 const CURRENT_LEADER_VERSION: i16 = 16;
 /// Of one answer no more than this is copied, however many partitions have a little: what a client does not read lies in memory until it does.
 const COPIED_BYTES_MAX: usize = 1 << 20;
+/// What an aborted transaction takes of an answer.
+const ABORTED_BYTES: usize = 16;
 
 /// A fetch, as it is tried once or more often.
 struct Fetch {
@@ -281,7 +283,8 @@ impl Fetch {
                     // Waiting would not make the answer larger.
                     tried.urgent |= got.has_more && !is_throttled;
                     let bytes_len = got.slice.as_ref().map_or(0, |slice| slice.bytes_len);
-                    tried.bytes_len += bytes_len;
+                    // One small batch may lie amid a thousand aborted transactions, and be asked for any number of times.
+                    tried.bytes_len += bytes_len + got.aborted.as_ref().map_or(0, |aborted| aborted.len() * ABORTED_BYTES);
                     tried.throttled_len += if is_throttled { bytes_len } else { 0 };
                 }
             }

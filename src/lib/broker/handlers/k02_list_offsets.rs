@@ -63,7 +63,8 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
     let (mut once, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for topic in &request.topics {
         for partition in &topic.partitions {
-            let key = (topic.name.as_str(), partition.partition_index);
+            // The number first: a name may be long.
+            let key = (partition.partition_index, topic.name.as_str());
             if !once.insert(key) {
                 twice.insert(key);
             }
@@ -80,7 +81,7 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
                 partitions.push(failed(index, code));
                 continue;
             }
-            let key = (topic.name.as_str(), index);
+            let key = (index, topic.name.as_str());
             if twice.contains(&key) {
                 if answered.insert(key) {
                     partitions.push(failed(index, ErrorCode::InvalidRequest));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::access::AclOperation;
 use crate::os;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k35_describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult, ResponseTopic,
 };
@@ -20,7 +21,8 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest
     }
     let table = cx.node.partitions.table();
     let asked = request.topics.as_ref().map(|topics| {
-        let each = topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
+        let possible = topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX);
+        let each = possible.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
         each.collect::<BTreeSet<_>>()
     });
     let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::access::AclOperation;
 use crate::types::BrokerId;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k46_list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ResponsePartition, ResponseTopic,
 };
@@ -18,7 +19,8 @@ pub async fn handle(cx: &Context, _version: i16, request: ListPartitionReassignm
     }
     let image = cx.node.image();
     let asked = request.topics.as_ref().map(|topics| {
-        let each = topics.iter().flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)));
+        let possible = topics.iter().filter(|topic| topic.name.len() <= TOPIC_NAME_LEN_MAX);
+        let each = possible.flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)));
         each.collect::<BTreeSet<_>>()
     });
     let mut topics: Vec<ResponseTopic> = Vec::new();

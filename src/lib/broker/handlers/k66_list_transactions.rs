@@ -15,14 +15,6 @@ use super::super::to_wire;
 /// Lists what every filter lets through; a filter that is not given lets all through.
 pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let failed = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..ListTransactionsResponse::default() };
-    let pattern = match request.transactional_id_pattern.clone().filter(|text| !text.is_empty()) {
-        // Anybody may ask this, and others are not to wait while a pattern is read.
-        Some(text) => match tokio::task::spawn_blocking(move || pattern::compile(&text, limits::PATTERN_BYTES_MAX)).await {
-            Ok(Some(pattern)) => Some(pattern),
-            Ok(None) | Err(_) => return failed(ErrorCode::InvalidRegularExpression),
-        },
-        None => None,
-    };
     let is_state = |name: &String| TxnState::ALL.iter().any(|state| state.name() == name);
     let unknown_state_filters = request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
     let states: BTreeSet<&str> = request.state_filters.iter().map(String::as_str).collect();
@@ -32,7 +24,6 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
         (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id.get()))
             && (request.duration_filter < 0 || request.duration_filter <= age(txn, now))
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
             && cx.may(AclOperation::Describe, On::Transaction(id)).is_ok()
     };
     let mut transaction_states = Vec::new();
@@ -44,7 +35,18 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
             transaction_state: txn.state.name().to_owned(),
         }));
     });
-    match looked.await {
+    let looked = looked.await;
+    if let Some(text) = request.transactional_id_pattern.filter(|text| !text.is_empty()) {
+        // Anybody may ask this, and nobody else is to wait while a pattern is read and tried.
+        let fitting = move || {
+            let pattern = pattern::compile(&text, limits::PATTERN_BYTES_MAX)?;
+            transaction_states.retain(|state| pattern.is_match(&state.transactional_id));
+            Some(transaction_states)
+        };
+        let Ok(Some(fitting)) = tokio::task::spawn_blocking(fitting).await else { return failed(ErrorCode::InvalidRegularExpression) };
+        transaction_states = fitting;
+    }
+    match looked {
         Ok(()) => ListTransactionsResponse { unknown_state_filters, transaction_states, ..ListTransactionsResponse::default() },
         Err(unavailable) => failed(to_wire::unavailable(unavailable)),
     }
