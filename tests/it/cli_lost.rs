@@ -50,7 +50,7 @@ fn records_that_go_before_they_are_read_are_told() {
         ok(&watched.node, &["produce", "t"], lines(1..=9).as_bytes());
         watched.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "4", "-y"]));
         let (code, said) = through(&watched, &words.replace("FROM", &watched.address).replace("TO", other.address()), b"");
-        assert!(code == Some(0) && said.contains("t-0: offsets 0 to 3 are left out"), "{words}: {said}");
+        assert!(code == Some(0) && said.contains("t-0: offset 0 was trimmed away before it was read: all before 4"), "{words}: {said}");
     }
 }
 
@@ -68,7 +68,7 @@ fn records_that_go_between_two_runs_are_told() {
     ok(&watched.node, &["topic", "trim", "t", "-o", "6", "-y"], b"");
     for words in &both {
         let (code, said) = through(&watched, words, b"");
-        assert!(code == Some(0) && said.contains("t-0: offsets 3 to 5 are left out"), "{words}: {said}");
+        assert!(code == Some(0) && said.contains("t-0: offset 3 was trimmed away before it was read: all before 6"), "{words}: {said}");
     }
 }
 

@@ -694,7 +694,7 @@ fn without_its_folder_a_running_cluster_is_whole_again() {
     place.klog(&["topic", "create", "-q", "t", "-p", "1", "-r", "3"]).good();
     place.cluster("isolate 3").good();
     until("node 3 is missed", LONG, || (place.status()["under_replicated"] != 0).then_some(()));
-    fs::remove_dir_all(place.clusters().join("dev")).unwrap();
+    until("the folder is gone", LONG, || fs::remove_dir_all(place.clusters().join("dev")).ok());
     place.cluster("up -d").good();
     until("node 3 is back in sync", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
     // It is let in only by who has the cluster's secret.

@@ -83,7 +83,7 @@ impl Ends {
 pub fn tell_skipped(talk: Talk, tp: &TopicPartition, skipped: Range<Offset>, end: Option<Offset>) {
     let (first, behind) = (skipped.start, end.map_or(skipped.end, |end| end.min(skipped.end)));
     if first < behind {
-        talk.warn(format!("{tp}: offsets {first} to {} are left out: the log was trimmed before they were read", behind.get() - 1));
+        talk.warn(format!("{tp}: offset {first} was trimmed away before it was read: all before {behind} is left out"));
     }
 }
 

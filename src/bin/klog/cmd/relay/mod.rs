@@ -131,7 +131,10 @@ impl<'a> Relay<'a> {
     pub fn lead(&mut self, routes: &BTreeMap<TopicName, Route>) -> anyhow::Result<()> {
         for (topic, route) in routes {
             self.writers.insert(topic.clone(), (self.to.wait(self.producer.topic(&route.to))?, route.clone()));
-            self.targets.insert(topic.clone(), id_of(self.to, &route.to));
+            // One that has grown is read already, and its positions are true of the target that it had.
+            if self.ends.keys().all(|tp| tp.topic != *topic) {
+                self.targets.insert(topic.clone(), id_of(self.to, &route.to));
+            }
         }
         Ok(())
     }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, ConfigResource, ConfigSource, Isolation, NewTopic, Position, TopicInfo, Topics};
+use klog::client::{
+    ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics,
+};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
@@ -17,6 +19,8 @@ use crate::report::{count_of, size_of};
 use crate::session::{self, Session};
 use crate::signals::Stop;
 
+/// What to do where a topic is there.
+const APPEND: &str = "--append adds the records to those that it has";
 /// What to do where a topic is there and no run that filled it is known.
 const FORGOTTEN: &str = "brokers know of no earlier run with this id into it, or forgot it (offsets.retention.minutes): --append adds all \
                          records to those that it has";
@@ -41,7 +45,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
-            return Err(failure.hint(if txn.is_some() { FORGOTTEN } else { "--append adds the records to those that it has" }).into());
+            return Err(failure.hint(if txn.is_some() { FORGOTTEN } else { APPEND }).into());
         }
         Some(there) => {
             let is_described = partitions.is_some() || replicas.is_some() || !texts(matches, "config").is_empty();
@@ -65,7 +69,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 new.configs.insert(name.to_owned(), value.to_owned());
             }
             for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
-                outcome?;
+                match outcome {
+                    Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                        return Err(Failure::failed("topic_exists", error.to_string()).hint(APPEND).into());
+                    }
+                    outcome => _ = outcome?,
+                }
             }
             session.wait(session.client.topic_made(&to, 1))?.partitions.len()
         }
