@@ -263,6 +263,11 @@ impl Log {
     pub(super) fn end_cut(&mut self, now: WallMs) -> io::Result<()> {
         let ended = match self.is_half_cut {
             false => return Ok(()),
+            // The segment is to stay after all, and only a start makes its indexes again.
+            true if self.is_half_removed => {
+                self.poisoned = true;
+                return Ok(());
+            }
             true if self.start == self.end => self.truncate_whole(self.end, now),
             true => self.truncate_to(self.end, now),
         };
@@ -323,8 +328,9 @@ impl Log {
     /// Removes all segments from the `keep`th on, the last one first: whatever ends this amid them leaves a log without a hole.
     pub(super) fn remove_from(&mut self, keep: usize) -> Result<(), LogError> {
         while let Some(base) = self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base) {
-            // Some of its files may be gone, which only a start mends.
-            remove_segment(&self.folder, base).inspect_err(|_| self.poisoned = true)?;
+            let removed = remove_segment(&self.folder, base);
+            self.is_half_removed = removed.is_err();
+            removed?;
             self.segments.pop();
             self.ends_at_most(base);
         }

@@ -125,6 +125,8 @@ pub struct Log {
     /// A cut failed on its way: see [`Log::end_cut`].
     is_half_cut: bool,
     poisoned: bool,
+    /// A cut failed amid the files of the last segment. The same cut can be tried again.
+    is_half_removed: bool,
     /// Behind the records of the active segment, and before `end`.
     gathered: Gathered,
     /// Since the last housekeeping.

@@ -119,6 +119,7 @@ impl Log {
             cuts_count: 0,
             is_half_cut: false,
             poisoned: false,
+            is_half_removed: false,
             gathered: Gathered::default(),
             touched: false,
             last_flush: now,

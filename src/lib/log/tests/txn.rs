@@ -312,8 +312,20 @@ fn what_was_aborted_stays_so_in_a_segment_that_is_half_removed() {
         let in_the_way = index.with_extension(format!("{stuck}.deleted"));
         std::fs::create_dir(&in_the_way).expect("makes");
         log.truncate_fully_and_start_at(offset(100), NOW).expect_err("a file does not go");
-        assert!(log.is_poisoned(), "{stuck}");
         std::fs::remove_dir(in_the_way).expect("removes");
+        assert!(matches!(append(&mut log, &batch(&[b"as a leader"], NOW.0)), Err(AppendError::Poisoned)), "{stuck}");
         assert_eq!(aborted_after_a_crash(log, folder.path()), [(0, 1)], "{stuck}");
     }
+}
+
+#[test]
+fn a_segment_that_is_half_removed_goes_with_the_next_try() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (mut log, index) = with_aborted(folder.path(), |_| ());
+    let in_the_way = index.with_extension("log.deleted");
+    std::fs::create_dir(&in_the_way).expect("makes");
+    log.truncate_fully_and_start_at(offset(100), NOW).expect_err("a file does not go");
+    std::fs::remove_dir(in_the_way).expect("removes");
+    log.truncate_fully_and_start_at(offset(100), NOW).expect("goes");
+    assert_eq!(append(&mut log, &batch(&[b"next"], NOW.0)).expect("appends"), 100);
 }
