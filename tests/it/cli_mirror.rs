@@ -195,10 +195,14 @@ fn a_mirror_that_follows_outlives_a_source_that_is_away() {
 fn a_source_that_grows_does_not_hide_that_its_target_is_gone() {
     let (from, to) = (Node::start(), Node::start());
     ok(&from, &["produce", "t"], b"1\n");
-    let _mirror = Follower::start(from.address(), &to);
-    let mirrored = || until("it is mirrored", LONG / 2, || (klog(&to, &["consume", "t", "-e"], b"").stdout == b"1\n").then_some(()));
-    mirrored();
+    let mut mirror = Follower::start(from.address(), &to);
+    let mirrored = |expected: &str| {
+        until(expected, LONG / 2, || (klog(&to, &["consume", "t", "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+    };
+    mirrored("1\n");
     ok(&to, &["topic", "delete", "t", "-y"], b"");
     ok(&from, &["topic", "grow", "t", "+1"], b"");
-    mirrored();
+    mirror.says("new in the source: t");
+    ok(&from, &["produce", "t", "-p", "0"], b"2\n");
+    mirrored("1\n2\n");
 }

@@ -439,15 +439,19 @@ impl Mirror {
         moved: &mut BTreeSet<String>,
         later: Option<Later<'_>>,
     ) -> anyhow::Result<()> {
+        const DELETED: &str = "deleted in the source";
+        const REMADE: &str = "made again in the target, and mirrored anew";
         let remade = |topic: &TopicName| target_remade(topic).hint("the same command mirrors it from its start");
         let gone = relay.take_gone();
-        let mut has_left = self.leave(relay, settled, &gone, "deleted in the source", deleted)?;
-        has_left |= self.leave(relay, settled, &relay.with_remade_target(), "made again in the target, and mirrored anew", remade)?;
-        has_left |= self.leave(relay, settled, &self.commit(settled)?, "deleted in the source", deleted)?;
+        let mut has_left = self.leave(relay, settled, &gone, DELETED, deleted)?;
+        has_left |= self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
+        has_left |= self.leave(relay, settled, &self.commit(settled)?, DELETED, deleted)?;
         let groups = self.move_groups(settled, moved);
         // Another broker may still show what was deleted a moment ago.
-        later.filter(|_| !has_left).map_or(Ok(()), |later| self.take_in(relay, later))?;
-        groups
+        let taken_in = later.filter(|_| !has_left).map_or(Ok(()), |later| self.take_in(relay, later));
+        // That may have made the target of a topic that has grown: nothing is to get there before its first records.
+        self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
+        taken_in.and(groups)
     }
 
     /// Who follows reads these topics no more, until they are taken in again, and says `why`; others fail. Gives whether there were any.

@@ -280,8 +280,12 @@ impl<'a> Relay<'a> {
         self.targets.get(source).copied().flatten()
     }
 
-    /// Reads these topics no more, until they are to be read again. What was read ahead of them is still stored.
+    /// Reads these topics no more, until they are to be read again. What was read ahead of them is still stored, but in no target that
+    /// lacks what came before.
     pub fn leave(&mut self, topics: &BTreeSet<TopicName>) {
+        for topic in self.with_remade_target().intersection(topics) {
+            self.writers.remove(topic);
+        }
         let is_left = |tp: &TopicPartition| topics.contains(&tp.topic);
         self.ends.keys().filter(|tp| is_left(tp)).for_each(|tp| self.consumer.pause(tp));
         self.open.retain(|tp| !is_left(tp));
