@@ -114,7 +114,7 @@ async fn producers(nodes: &Nodes, number: i32) -> Vec<(i64, i32, i64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn aborted_transactions_count_towards_the_size_of_an_answer() {
-    let mut nodes = Nodes::start(3, &["broker.session.timeout.ms=600000"]).await;
+    let nodes = Nodes::start(3, &["broker.session.timeout.ms=600000"]).await;
     create(&nodes).await;
     let leader = leader(&nodes).await;
     for producer_id in 0..20 {

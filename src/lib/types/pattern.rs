@@ -1,8 +1,6 @@
 //! Patterns of names as clients write them: in the language of RE2, which Kafka's brokers use. Ours is nearly the same one; this owns the
 //! differences, and that no pattern takes long to read. Must never know whose names they are.
 
-use std::convert::Infallible;
-
 use regex::{Regex, RegexBuilder, escape};
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{self, Ast, ClassAsciiKind, ClassSetItem, Flag};
@@ -23,8 +21,9 @@ pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
     }
     let pattern = translated(pattern);
     // Read by itself: `a)|(b` makes sense only between our brackets.
-    let Ok(cost) = ast::visit(&Parser::new().parse(&pattern).ok()?, Cost::default());
-    if cost.span > if cost.folds { FOLDED_SPAN_MAX } else { SPAN_MAX } {
+    let cost = ast::visit(&Parser::new().parse(&pattern).ok()?, Cost::default()).ok()?;
+    let span_max = if cost.folds { FOLDED_SPAN_MAX } else { SPAN_MAX };
+    if span_max < cost.span {
         return None;
     }
     RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(bytes_max).dfa_size_limit(bytes_max).build().ok()
@@ -39,26 +38,33 @@ struct Cost {
     span: u64,
 }
 
+/// A pattern has the flag `x`, which RE2 lacks: under it sets are not where [`translated`] has seen them, and may lie deep within each other.
+struct NotRe2;
+
 impl ast::Visitor for Cost {
     type Output = Cost;
-    type Err = Infallible;
+    type Err = NotRe2;
 
-    fn finish(self) -> Result<Cost, Infallible> {
+    fn finish(self) -> Result<Cost, NotRe2> {
         Ok(self)
     }
 
-    fn visit_pre(&mut self, part: &Ast) -> Result<(), Infallible> {
+    fn visit_pre(&mut self, part: &Ast) -> Result<(), NotRe2> {
         let flags = match part {
             Ast::Flags(set) => Some(&set.flags),
             Ast::Group(group) => group.flags(),
             _ => None,
         };
-        self.folds |= flags.and_then(|flags| flags.flag_state(Flag::CaseInsensitive)) == Some(true);
+        let sets = |flag| flags.and_then(|flags| flags.flag_state(flag)) == Some(true);
+        if sets(Flag::IgnoreWhitespace) {
+            return Err(NotRe2);
+        }
+        self.folds |= sets(Flag::CaseInsensitive);
         self.span += if matches!(part, Ast::ClassUnicode(_) | Ast::ClassPerl(_)) { ALL } else { 0 };
         Ok(())
     }
 
-    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), NotRe2> {
         self.span += match item {
             ClassSetItem::Empty(_) | ClassSetItem::Literal(_) | ClassSetItem::Union(_) => 0,
             ClassSetItem::Range(range) => u64::from(range.end.c).saturating_sub(range.start.c.into()),
@@ -246,6 +252,7 @@ mod tests {
         for hiding in [r"[[:\S:]]", r"(?x:[\x00- \x{10FFFF}])"] {
             check(&format!("(?i){}", format!("{hiding}|").repeat(20)), &["b"], None);
         }
+        check(r"(?ix)[ ][ ]\p{Any}]]", &["b"], None);
         // These take no time.
         check(&format!("(?i){}", r"[^.]\S|".repeat(100)), &["ab"], Some("ab"));
         check(&format!(r"(?-i)\(?id:|{}", r"\pL|".repeat(9)), &["b", "id:"], Some("b id:"));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -37,7 +37,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting the runtime")?;
-    keep_listening(runtime.handle().clone()).context("starting a thread")?;
+    let _listening = keep_listening(runtime.handle().clone()).context("starting a thread")?;
     let outcome = runtime.block_on(serve(config, talk));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();
@@ -48,15 +48,16 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 const DEAF_MAX: Duration = Duration::from_millis(200);
 
 /// The runtime's thread that has heard of a request serves it, and wakes no other to listen meanwhile (tokio issue 4730): one costly request, or
-/// one wait for the disk, would stop all connections and the heartbeats. Any new task wakes one, which listens from then on.
-fn keep_listening(runtime: tokio::runtime::Handle) -> std::io::Result<()> {
+/// one wait for the disk, would stop all connections and the heartbeats. Any new task wakes one, which listens from then on. So it goes
+/// until what is returned is dropped.
+fn keep_listening(runtime: tokio::runtime::Handle) -> std::io::Result<mpsc::Sender<Infallible>> {
+    let (kept, end) = mpsc::channel();
     let wake = move || {
-        loop {
-            std::thread::sleep(DEAF_MAX);
+        while end.recv_timeout(DEAF_MAX) == Err(mpsc::RecvTimeoutError::Timeout) {
             runtime.spawn(async {});
         }
     };
-    std::thread::Builder::new().name("klog-waker".to_owned()).spawn(wake).map(drop)
+    std::thread::Builder::new().name("klog-waker".to_owned()).spawn(wake).map(|_| kept)
 }
 
 /// Each connection and each segment takes a descriptor, and the limit that most shells give is meant for programs that need few.
@@ -385,8 +386,8 @@ mod tests {
     #[test]
     fn a_task_that_keeps_its_thread_stops_no_timer() {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
-        keep_listening(runtime.handle().clone()).expect("a thread");
-        let (done, waiting) = std::sync::mpsc::channel();
+        let _listening = keep_listening(runtime.handle().clone()).expect("a thread");
+        let (done, waiting) = mpsc::channel();
         // Both threads rest until the first timer, and the one that hears it runs its task.
         let after = |ms| tokio::time::sleep(Duration::from_millis(ms));
         runtime.spawn(async move { (after(150).await, done.send(())) });
