@@ -10,10 +10,10 @@ pub const VERB: Verb = Verb {
            translated. A group that is further in the target stays there. What a topic was set in the source is set in the target, too, \
            and with --follow also what is changed or taken back later; settings that the target alone has stay. A run \
            goes on where the last one to this target ended: its positions are those of a group in the source. A topic that the target \
-           does not have any more, or that was made again there, is mirrored from its start. With --follow, one that is deleted in the source stays in the target, \
-           and a source that is away is waited for. Records that the source deletes before they are mirrored are told. \
-           After a run that was killed, some records may come twice. A record that the target refuses ends the run, and the next one \
-           goes on with it. A topic with message.timestamp.type=LogAppendTime gives records the time at which the target gets them.\n\n\
+           does not have any more, or that was made again there, is mirrored from its start. With --follow, one that is deleted in the source \
+           stays in the target, and a source that is away is waited for. Records that the source deletes before they are mirrored are \
+           told. After a run that was killed, some records may come twice. A record that the target refuses ends the run, and the next \
+           one goes on with it. A topic with message.timestamp.type=LogAppendTime gives records the time at which the target gets them.\n\n\
            FROM and TO may be names of profiles: then the properties of each are for its side alone, such as the login that only one \
            of them wants. -X and --profile go for both sides.",
     examples: &[
