@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::epochs::Epochs;
 use super::index::AbortedTxn;
+use super::keep::Cut;
 use super::producers::{Known, Marker, Origin, Verdict};
 use super::segment::{Kind, Segment};
 use super::{AppendError, Log, TxnProof, ValidBatch, snapshot};
@@ -339,7 +340,7 @@ impl Log {
 
     /// Writes the producers' state as of the end of the log, where it is known. A file of that name is from an earlier life.
     pub(super) fn take_snapshot(&mut self) -> io::Result<()> {
-        if self.snapshot_at != Some(self.end) && !self.is_half_cut {
+        if self.snapshot_at != Some(self.end) && self.cut == Cut::Done {
             // No start looks for aborted transactions before a snapshot.
             let aborted = Kind::TxnIndex.path(&self.folder, self.active().base);
             self.active_mut().aborted.write(&aborted)?;

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Removal;
-use crate::os::{LockFile, boot_id, overwrite_if_full, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{LockFile, boot_id, even_if_full, replace_file, sync_all, sync_folder, write_file};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
 const LOCK: &str = ".lock";
@@ -208,7 +208,7 @@ impl DataFolder {
     pub fn begin(&self) -> Result<(), FolderError> {
         let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
         let path = self.path.join(BOOT);
-        write_file(&path, boot.as_bytes()).or_else(|error| overwrite_if_full(error, &path, boot.as_bytes())).map_err(io_at(&path))?;
+        even_if_full(write_file, &path, boot.as_bytes()).map_err(io_at(&path))?;
         let _ = fs::remove_file(self.path.join(OPENING));
         match fs::remove_file(self.path.join(CLEAN)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -273,7 +273,7 @@ impl DataFolder {
             let _ = writeln!(text, "{} {} {offset}", tp.topic, tp.partition);
         }
         let path = self.path.join(which.name());
-        replace_file(&path, text.as_bytes()).or_else(|error| overwrite_if_full(error, &path, text.as_bytes())).map_err(io_at(&path))
+        even_if_full(replace_file, &path, text.as_bytes()).map_err(io_at(&path))
     }
 
     /// Whose data it holds; `None` for a new folder.

@@ -22,6 +22,17 @@ const EXPIRY_PRODUCERS_PER_SECOND: u64 = 100;
 /// (`producer.id.expiration.check.interval.ms`).
 const EXPIRY_LOOKS: u64 = 144;
 
+/// How far a cut of the log has come. One that failed on its way is ended before anything is appended ([`Log::end_cut`]).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cut {
+    /// None is under way.
+    Done,
+    /// Epochs and producers may speak of what is gone.
+    Begun,
+    /// Some files of the last segment are gone, too. The same cut can be tried again.
+    AmidSegment,
+}
+
 /// What [`Log::housekeeping`] leaves to do away from the lock.
 #[derive(Debug, Default)]
 pub struct Housekeeping {
@@ -233,7 +244,7 @@ impl Log {
     /// point moved back: a note of the old one must not outlive the next append, which is not on the disk. Where it fails, it may have moved, and
     /// the log ends where its records do by then.
     pub fn truncate_to(&mut self, to: Offset, now: WallMs) -> Result<bool, LogError> {
-        if self.end <= to && !self.is_half_cut {
+        if self.end <= to && self.cut == Cut::Done {
             return Ok(false);
         }
         if to < self.start || to < self.segments.first().map_or(Offset::ZERO, |first| first.base) {
@@ -243,7 +254,7 @@ impl Log {
         let failed = |source| LogError::Io { path: folder.to_path_buf(), source };
         let noted = self.recovery_point.max(self.start);
         self.cuts_count += 1;
-        self.is_half_cut = true;
+        self.cut = Cut::Begun;
         if let Some(mut appender) = self.appender.take() {
             appender.cut_tail().map_err(failed)?;
         }
@@ -255,21 +266,21 @@ impl Log {
             true
         })?;
         self.rebuild_producers(now)?;
-        self.is_half_cut = false;
+        self.cut = Cut::Done;
         Ok(self.end < noted)
     }
 
     /// Ends a cut that failed on its way, before anything is appended: epochs and producers may speak of what is gone.
     pub(super) fn end_cut(&mut self, now: WallMs) -> io::Result<()> {
-        let ended = match self.is_half_cut {
-            false => return Ok(()),
+        let ended = match self.cut {
+            Cut::Done => return Ok(()),
             // The segment is to stay after all, and only a start makes its indexes again.
-            true if self.is_half_removed => {
+            Cut::AmidSegment => {
                 self.poisoned = true;
                 return Ok(());
             }
-            true if self.start == self.end => self.truncate_whole(self.end, now),
-            true => self.truncate_to(self.end, now),
+            Cut::Begun if self.start == self.end => self.truncate_whole(self.end, now),
+            Cut::Begun => self.truncate_to(self.end, now),
         };
         ended.map(drop).map_err(io::Error::other)
     }
@@ -307,7 +318,7 @@ impl Log {
         let moved_back = to < self.recovery_point || to < self.start;
         self.appender = None;
         self.cuts_count += 1;
-        self.is_half_cut = true;
+        self.cut = Cut::Begun;
         let folder = Arc::clone(&self.folder);
         self.remove_from(0)?;
         self.segments.push(Segment::empty(to, now));
@@ -321,16 +332,14 @@ impl Log {
             true
         })?;
         self.forget_producers()?;
-        self.is_half_cut = false;
+        self.cut = Cut::Done;
         Ok(moved_back)
     }
 
     /// Removes all segments from the `keep`th on, the last one first: whatever ends this amid them leaves a log without a hole.
     pub(super) fn remove_from(&mut self, keep: usize) -> Result<(), LogError> {
         while let Some(base) = self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base) {
-            let removed = remove_segment(&self.folder, base);
-            self.is_half_removed = removed.is_err();
-            removed?;
+            remove_segment(&self.folder, base).inspect_err(|_| self.cut = Cut::AmidSegment)?;
             self.segments.pop();
             self.ends_at_most(base);
         }

@@ -50,6 +50,7 @@ pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate};
 
 use append::Gathered;
 use epochs::Epochs;
+use keep::Cut;
 use producers::Producers;
 use segment::Segment;
 use spare::Spare;
@@ -122,11 +123,8 @@ pub struct Log {
     cleaned_to: Offset,
     /// How often the log was cut: a job from before a cut speaks of what is not there any more.
     cuts_count: u64,
-    /// A cut failed on its way: see [`Log::end_cut`].
-    is_half_cut: bool,
+    cut: Cut,
     poisoned: bool,
-    /// A cut failed amid the files of the last segment. The same cut can be tried again.
-    is_half_removed: bool,
     /// Behind the records of the active segment, and before `end`.
     gathered: Gathered,
     /// Since the last housekeeping.

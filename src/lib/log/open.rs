@@ -21,6 +21,7 @@ use super::epochs::Epochs;
 use super::error::io_at;
 use super::flush::sync_segment;
 use super::index::AbortedTxn;
+use super::keep::Cut;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
@@ -28,7 +29,7 @@ use super::segment::{FileLens, Kind, Segment};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
-use crate::os::{LogFile, overwrite_if_full, remove_tree, write_file};
+use crate::os::{LogFile, even_if_full, remove_tree, write_file};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError};
 
@@ -117,9 +118,8 @@ impl Log {
             snapshot_at: None,
             cleaned_to: Offset::ZERO,
             cuts_count: 0,
-            is_half_cut: false,
+            cut: Cut::Done,
             poisoned: false,
-            is_half_removed: false,
             gathered: Gathered::default(),
             touched: false,
             last_flush: now,
@@ -146,7 +146,7 @@ impl Log {
         log.epochs.advance(start);
         if log.epochs.truncate(end) || is_learnt {
             let (path, text) = (log.folder.join(EPOCH_FILE), log.epochs.to_text().into_bytes());
-            write_file(&path, &text).or_else(|error| overwrite_if_full(error, &path, &text)).map_err(io_at(path))?;
+            even_if_full(write_file, &path, &text).map_err(io_at(path))?;
         }
         log.open_producers(listing.snapshots, now)?;
         Ok(log)

@@ -22,9 +22,10 @@ pub fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, false)
 }
 
-/// What is left where a file could not be replaced for lack of room: one of a single page is written over where it is, which takes none. A crash
-/// amid that may leave the end of the old text behind the new one, so it is for files whose readers see such damage and do without them.
-pub fn overwrite_if_full(error: io::Error, path: &Path, content: &[u8]) -> io::Result<()> {
+/// Puts a file in place by [`replace_file`] or [`write_file`]. Where that lacks room, one of a single page is written over where it is, which takes
+/// none. A crash amid that may leave the end of the old text behind the new one, so it is for files whose readers see such damage and do without them.
+pub fn even_if_full(put: fn(&Path, &[u8]) -> io::Result<()>, path: &Path, content: &[u8]) -> io::Result<()> {
+    let Err(error) = put(path, content) else { return Ok(()) };
     let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
     let has_page = fs::metadata(path).is_ok_and(|file| 0 < file.len()) && content.len() <= PAGE_BYTES;
     if !is_full || !has_page {

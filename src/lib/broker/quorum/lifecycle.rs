@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::controller::{BrokerLife, Command, Logs, Registration, Reply};
 use crate::log::Shutdown;
-use crate::os::{overwrite_if_full, write_file};
+use crate::os::{even_if_full, write_file};
 use crate::types::BrokerEpoch;
 
 use super::super::disk::DiskState;
@@ -58,8 +58,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
     let path = node.folder.path().join(EPOCH_FILE);
     // Not synced: after a power cut nobody vouches for the logs in any case.
     let epoch = life.epoch.get().to_string().into_bytes();
-    let written = write_file(&path, &epoch).or_else(|error| overwrite_if_full(error, &path, &epoch));
-    written.map_err(|error| StartError::Note { path, error })?;
+    even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
     node.quorum.set_life(life);
     let (reply, opened) = oneshot::channel();
     if node.quorum.applier.send(applier::Ask::Open(reply)).is_ok()
