@@ -105,7 +105,7 @@ impl Groups {
             for member in group.members.ids(|_| true) {
                 group.expect_heartbeat(&mut turn, &member);
             }
-            if turn.rules.members_max < group.members.count() {
+            if turn.rules.members_max < group.members.count() || (group.members.count() != 0 && group.leader.is_none()) {
                 group.prepare(&mut turn);
             }
         }

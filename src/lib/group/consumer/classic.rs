@@ -152,7 +152,7 @@ impl Group {
             assignments.insert(id.clone(), assignment.clone());
             self.members.insert(Member::from_consumer(id, member.says, assignment));
         }
-        self.leader = self.members.iter().next().map(|member| member.id.clone());
+        // Nobody leads until then, which tells the next coordinator that the rebalance is still due.
         self.protocol = self.members.chosen_protocol();
         self.subscribed = self.subscriptions();
         self.phase = Phase::Stable;
