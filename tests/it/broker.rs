@@ -14,7 +14,7 @@ use klog::wire::api::k03_metadata::{MetadataRequest, RequestTopic as MetadataTop
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::wire::records::{BatchBuilder, BatchOptions, ProducerStamp, split_batches};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc::O_NONBLOCK;
 use nix::sys::signal::Signal;
@@ -371,4 +371,27 @@ fn old_records_are_found_where_they_lie_on_the_disk_alone() {
     let answer = raw.call(5, &ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() });
     let found = &answer.topics[0].partitions[0];
     assert_eq!((found.error_code, found.offset), (0, 0));
+}
+
+/// Else it would be stored before the refused one, or have librdkafka begin an epoch in which it sends again what is stored.
+#[test]
+fn a_batch_waits_for_an_earlier_one_that_was_refused_for_the_moment() {
+    let node = Node::start();
+    let (mut raw, mut other) = (Raw::connect(node.address()).unwrap(), Raw::connect(node.address()).unwrap());
+    let codes = |raw: &mut Raw, topic: &str, sequences: &[i32]| {
+        let code = |base_sequence: &i32| {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            builder.set_producer(ProducerStamp { id: 7, epoch: 0, base_sequence: *base_sequence });
+            builder.append(1_700_000_000_000, None, Some(b"v"), &[]).unwrap();
+            raw.call(9, &produce(topic, -1, builder.finish())).responses[0].partition_responses[0].error_code
+        };
+        sequences.iter().map(code).collect::<Vec<_>>()
+    };
+    for topic in ["again", "never", "elsewhere"] {
+        assert_eq!(codes(&mut raw, topic, &[0]), [3]);
+        with_topic(&mut raw, topic);
+    }
+    assert_eq!(codes(&mut raw, "again", &[1, 2, 0, 1, 2, 4]), [19, 19, 0, 0, 0, 45]);
+    assert_eq!(codes(&mut raw, "never", &[1; 5]), [19, 19, 19, 19, 0]);
+    assert_eq!([codes(&mut other, "elsewhere", &[0]), codes(&mut raw, "elsewhere", &[1])], [[0], [0]]);
 }

@@ -200,8 +200,8 @@ fn a_client_that_is_quicker_than_the_node_leaves_others_their_turn() {
     let node = Node::open_with(data.path(), &[], ("TOKIO_WORKER_THREADS", "1"));
     make_quiet_topic(&node);
     let mut builder = BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() });
-    // Quickly sent, and slowly unpacked to be checked.
-    builder.append(1_700_000_000_000, None, Some(&vec![7; 16 << 20]), &[]).unwrap();
+    // Quickly sent, and slowly unpacked to be checked: on the connection's own thread yet.
+    builder.append(1_700_000_000_000, None, Some(&vec![7; 3 << 20]), &[]).unwrap();
     let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
     let topic = RequestTopicData { name: "quiet".to_owned(), partition_data, ..RequestTopicData::default() };
     let request = ProduceRequest { acks: 0, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() };

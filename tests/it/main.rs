@@ -34,6 +34,7 @@ mod cluster_members;
 mod cluster_network;
 mod connections;
 mod consumer_groups;
+mod costly;
 mod crash;
 mod damage;
 mod exactly_once;

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use super::partition::Partition;
+use super::threads::Threads;
 use crate::types::limits::FLUSHES_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 
 /// Those that stand in one line.
 #[derive(Debug)]
 pub struct Flushes {
-    threads: Arc<Semaphore>,
+    threads: Threads,
 }
 
 /// One that is under way, whether or not anybody looks.
@@ -21,22 +21,22 @@ pub struct Flushing(JoinHandle<bool>);
 
 impl Default for Flushes {
     fn default() -> Flushes {
-        Flushes { threads: Arc::new(Semaphore::new(FLUSHES_AT_ONCE_MAX)) }
+        Flushes { threads: Threads::new(FLUSHES_AT_ONCE_MAX) }
     }
 }
 
 impl Flushes {
     /// Begins to bring a partition's records below `end` to the disk.
     pub fn begin(&self, partition: &Arc<Partition>, end: Offset, now: WallMs) -> Flushing {
-        let (partition, threads) = (Arc::clone(partition), Arc::clone(&self.threads));
+        let (partition, threads) = (Arc::clone(partition), self.threads.clone());
         Flushing(tokio::spawn(async move {
             let _turn = partition.flush_turn().await;
             // The sync before took all that was appended when it began.
             if partition.with_log(|log| end <= log.recovery_point()) == Some(true) {
                 return true;
             }
-            let (_thread, partition) = (threads.acquire().await, Arc::clone(&partition));
-            tokio::task::spawn_blocking(move || partition.flush_all(now)).await.unwrap_or(false)
+            let partition = Arc::clone(&partition);
+            threads.run(move || partition.flush_all(now)).await.unwrap_or(false)
         }))
     }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
-use tokio::sync::Semaphore;
 
 use crate::access::{Login, LoginStep, Mechanism, Password, SaslMechanism, ScramError};
 use crate::types::limits;
@@ -32,8 +31,6 @@ use super::turn::Turn;
 const LOGIN_MAX: Duration = Duration::from_secs(60);
 /// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
 const FAILED_REST: Duration = Duration::from_millis(100);
-/// So many passwords are compared at a time.
-static PASSWORD_CHECKS: Semaphore = Semaphore::const_new(8);
 
 /// Who is there when a node starts for the first time.
 #[derive(Clone, Debug)]
@@ -166,8 +163,7 @@ impl Visitor<'_> {
                 let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
                 // Each costs thousands of hashes: those who guess must not keep all others from the disk and the processor.
-                let _turn = PASSWORD_CHECKS.acquire().await;
-                let checked = tokio::task::spawn_blocking(move || credential.is_of(mechanism, password.reveal())).await;
+                let checked = self.cx.node.password_checks.run(move || credential.is_of(mechanism, password.reveal())).await;
                 if checked.unwrap_or(false) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) }
             }
         }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::controller::ClusterImage;
 use crate::log::DataFolder;
-use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid};
+use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
 
 use super::disk::Disk;
 use super::flushes::Flushes;
@@ -23,6 +23,7 @@ use super::rights::authorizer_of;
 use super::server::{ServerConfig, StartError};
 use super::sessions::FetchSessions;
 use super::tasks::Tasks;
+use super::threads::Threads;
 use super::tls::Tls;
 use super::txn::TxnCoordinators;
 
@@ -38,6 +39,12 @@ pub struct Node {
     pub disk: Disk,
     /// Syncs that requests wait for.
     pub(super) flushes: Flushes,
+    /// Where large batches are unpacked and patterns are tried.
+    pub(super) costly: Threads,
+    /// Where offsets are looked up by time.
+    pub(super) look_ups: Threads,
+    /// Where passwords are compared: who has not logged in stands in no line with those who have.
+    pub(super) password_checks: Threads,
     /// What the node knows of the cluster.
     pub metadata: Metadata,
     /// Its part in the quorum that keeps the metadata.
@@ -104,6 +111,9 @@ impl Node {
             folder,
             disk: Disk::default(),
             flushes: Flushes::default(),
+            costly: Threads::one_per_core(),
+            look_ups: Threads::new(limits::LOOK_UPS_AT_ONCE_MAX),
+            password_checks: Threads::one_per_core(),
             metadata,
             quorum,
             partitions,

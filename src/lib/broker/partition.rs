@@ -15,7 +15,7 @@ use crate::log::{
 };
 use crate::replica::{Acks, Assignment, Effect, Event, IsrAnswer, Outcome, Refusal, Replica, ReplicaRules, Ticket};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
-use crate::wire::records::ProducerStamp;
+use crate::wire::records::{BatchHeader, ProducerStamp};
 
 use super::replication::{IsrProposal, IsrProposals};
 use super::watch::{Watch, Watches};
@@ -271,6 +271,12 @@ impl Partition {
         drop(guard);
         self.begin(chores);
         Ok(Written { appended, log_start, epoch, committed, needs_flush })
+    }
+
+    /// Whether this node leads, and its log does not have what a producer has sent before that batch.
+    pub fn misses_before(&self, batch: &BatchHeader) -> bool {
+        let state = self.lock();
+        state.replica.lead(None).is_ok() && state.log.as_ref().is_some_and(|log| !log.has_all_before(batch))
     }
 
     /// What a producer has to show before it writes here in a transaction: see [`Log::begin_verification`].

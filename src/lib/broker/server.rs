@@ -31,6 +31,7 @@ use super::quorum::{self, Reachable};
 use super::replication;
 use super::rights::check_somebody_may;
 use super::txn;
+use super::waker::Waker;
 
 /// How long open connections may take to finish what they are answering when the node stops.
 const STOP_GRACE: Duration = Duration::from_millis(300);
@@ -165,6 +166,7 @@ pub struct Server {
     http_address: Option<SocketAddr>,
     connections: Arc<Connections>,
     tasks: JoinSet<()>,
+    _waker: Waker,
 }
 
 impl Server {
@@ -180,13 +182,15 @@ impl Server {
             Some(at) => Some(bind(at).await?),
             None => None,
         };
+        let _waker = Waker::start(tokio::runtime::Handle::current())
+            .map_err(|error| StartError::Failed(format!("cannot start a thread: {error}")))?;
         let reachable = reachable(&config, address, internal.as_ref().map(|(_, address)| *address));
         let opened = tokio::task::spawn_blocking(move || Node::open(config)).await;
         let (node, parts) = opened.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
         let queue = quorum::start(&node, parts);
         let http_address = http.as_ref().map(|(_, address)| *address);
-        let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new() };
+        let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
         let (node, tasks) = (server.node.clone(), &mut server.tasks);
         if let Some((listener, _)) = http {
             tasks.spawn(monitor::serve(listener, node.clone()));

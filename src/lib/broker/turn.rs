@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::gaps::Gaps;
 use super::partition::Partition;
 
 /// The disk refused what it had room for.
@@ -13,6 +14,8 @@ pub struct Unwritten;
 pub struct Turn {
     /// Whether another Produce lies behind the one at hand, whole.
     pub more: bool,
+    /// What stays from one turn to the next.
+    pub gaps: Gaps,
     open: Vec<Arc<Partition>>,
 }
 

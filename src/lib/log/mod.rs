@@ -46,7 +46,7 @@ pub use producers::{Marker, ProducerView};
 pub use read::{ReadFrom, TimedOffset};
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
-pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate};
+pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
 
 use append::Gathered;
 use epochs::Epochs;
@@ -216,6 +216,11 @@ impl Log {
     /// The producers that it remembers, by id.
     pub fn producers(&self) -> impl Iterator<Item = ProducerView> + '_ {
         self.producers.views()
+    }
+
+    /// Whether it knows a batch's producer, and the batch is that one's next, or one of its last.
+    pub fn has_all_before(&self, batch: &records::BatchHeader) -> bool {
+        self.producers.has_all_before(batch)
     }
 
     /// The newest leader epoch that wrote here.

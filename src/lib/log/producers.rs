@@ -134,6 +134,12 @@ impl Producers {
         Ok(Verdict::Append)
     }
 
+    pub(super) fn has_all_before(&self, batch: &BatchHeader) -> bool {
+        self.entries
+            .get(&batch.producer_id)
+            .is_some_and(|producer| producer.find(batch).is_some() || producer.check_sequence(batch).is_ok())
+    }
+
     /// Whether a producer has a transaction open here in that epoch.
     pub(super) fn is_open(&self, producer_id: i64, epoch: i16) -> bool {
         self.entries.get(&producer_id).is_some_and(|producer| producer.txn_first.is_some() && producer.epoch == epoch)

@@ -139,13 +139,36 @@ pub enum InvalidBatch {
 /// Offset deltas of the records are made to run from 0, max timestamp is made true, and on a `LogAppendTime` topic `now` is stamped;
 /// what needs none of that is passed on without a copy.
 pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<ValidBatch, InvalidBatch> {
+    let valid = validate_within(records, rules, now, usize::MAX)?;
+    Ok(valid.expect("nothing is more work than that"))
+}
+
+/// How much more work it is to pack a byte by gzip or zstd, at their higher levels, than to unpack one.
+const SLOW_PACKING: usize = 64;
+
+/// The same as [`validate`], unless that is more work than to unpack `work_bytes_max`: some kilobytes may stand for a hundred megabytes. A batch
+/// that is neither packed nor to be packed is no such work.
+pub fn validate_within(
+    records: &Bytes,
+    rules: &ValidateRules,
+    now: WallMs,
+    work_bytes_max: usize,
+) -> Result<Option<ValidBatch>, InvalidBatch> {
     let batch = only_batch(records)?;
     let header = *batch.header();
     check_size(batch.bytes().len(), rules)?;
     batch.check_crc().map_err(InvalidBatch::Corrupt)?;
     check_header(&header)?;
     let source = source_codec(&header, rules)?;
-    let unpacked = batch.unpack(limits::FRAME_BYTES_MAX).map_err(InvalidBatch::Malformed)?;
+    let unpacked = match source {
+        Compression::None => batch.unpack(limits::FRAME_BYTES_MAX),
+        _ if work_bytes_max == 0 => return Ok(None),
+        _ => batch.unpack(limits::FRAME_BYTES_MAX.min(work_bytes_max)),
+    };
+    let unpacked = match unpacked {
+        Err(RecordError::TooLarge { bytes_max }) if bytes_max < limits::FRAME_BYTES_MAX => return Ok(None),
+        unpacked => unpacked.map_err(InvalidBatch::Malformed)?,
+    };
     let found = skim_records(&unpacked, rules, now).map_or_else(|| check_records(&unpacked, rules, now), Ok)?;
 
     let target = rules.compression.filter(|(codec, _)| *codec != source);
@@ -153,14 +176,14 @@ pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<V
     let max_timestamp = append_time.map_or(found.max_timestamp, |now| now.0);
     let attributes = header.attributes.with_timestamp_type(rules.timestamp_type);
 
-    let rebuilt = match target {
+    let rebuilt = match target.or((!found.dense).then_some((source, None))) {
+        Some((codec, _)) if work_bytes_max < packing_work(codec, unpacked.bytes().len()) => return Ok(None),
         Some((codec, level)) => Some(rebuild(&unpacked, codec, level)?),
-        None if !found.dense => Some(rebuild(&unpacked, source, None)?),
         None => None,
     };
     let changed = rebuilt.is_some() || max_timestamp != header.max_timestamp || attributes != header.attributes;
     if !changed {
-        return Ok(ValidBatch { bytes: records.slice(..batch.bytes().len()), header, append_time, proof: TxnProof::OpenHere });
+        return Ok(Some(ValidBatch { bytes: records.slice(..batch.bytes().len()), header, append_time, proof: TxnProof::OpenHere }));
     }
     let mut bytes = rebuilt.unwrap_or_else(|| batch.bytes().to_vec());
     let codec = target.map_or(source, |(codec, _)| codec);
@@ -170,7 +193,15 @@ pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<V
     stored.recompute_crc();
     check_size(bytes.len(), rules)?;
     let header = BatchHeader::read(&bytes).map_err(InvalidBatch::Corrupt)?;
-    Ok(ValidBatch { bytes: bytes.into(), header, append_time, proof: TxnProof::OpenHere })
+    Ok(Some(ValidBatch { bytes: bytes.into(), header, append_time, proof: TxnProof::OpenHere }))
+}
+
+/// What it takes to pack so many bytes, in bytes that could be unpacked instead.
+fn packing_work(codec: Compression, bytes_len: usize) -> usize {
+    match codec {
+        Compression::None | Compression::Snappy | Compression::Lz4 => bytes_len,
+        Compression::Gzip | Compression::Zstd => bytes_len.saturating_mul(SLOW_PACKING),
+    }
 }
 
 /// Bytes up to the format byte: Kafka reads no batch from fewer.
@@ -463,6 +494,21 @@ mod tests {
             let said = validate(&builder.finish().into(), &narrow, now).map(|valid| valid.header.max_timestamp);
             assert_eq!(said, if is_good { Ok(110) } else { Err(InvalidBatch::Timestamps { indexes: vec![1] }) }, "{times:?}");
         }
+    }
+
+    #[test]
+    fn what_is_too_much_work_is_left() {
+        let is_done = |source, target: Option<Compression>, work_bytes_max| {
+            let topic = ValidateRules { compression: target.map(|codec| (codec, None)), ..rules() };
+            validate_within(&two(source).into(), &topic, NOW, work_bytes_max).expect("good").is_some()
+        };
+        let records_len = two(Compression::None).len() - HEADER_LEN;
+        assert!(is_done(Compression::None, None, 0));
+        for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
+            assert_eq!([0, records_len - 1, records_len].map(|work| is_done(codec, None, work)), [false, false, true], "{codec}");
+        }
+        assert!(is_done(Compression::None, Some(Compression::Lz4), records_len));
+        assert!(!is_done(Compression::None, Some(Compression::Gzip), records_len));
     }
 
     #[test]

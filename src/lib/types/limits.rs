@@ -22,6 +22,8 @@ pub const DISK_ROOM_FILES_MIN: u64 = 32;
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1_000;
 /// Batches remembered for each producer id (Kafka's `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const PRODUCER_BATCHES_KEPT: usize = 5;
+/// Partitions of which one connection remembers a batch that was refused for the moment.
+pub const GAPS_MAX: usize = 4_096;
 /// Producers that one partition remembers. With more, those that wrote longest ago are forgotten before their time: whoever makes a new id for
 /// each batch costs the node no more than this, some 300 bytes each.
 pub const PRODUCERS_PER_PARTITION_MAX: usize = 100_000;
@@ -95,6 +97,8 @@ pub const LOADS_MAX: u32 = 8;
 pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
 /// Partitions that are synced at a time for requests that wait, and as many for `flush.ms`: each takes a thread.
 pub const FLUSHES_AT_ONCE_MAX: usize = 32;
+/// Offsets that are looked up by time at once: each may wait for the disk, and unpack a batch.
+pub const LOOK_UPS_AT_ONCE_MAX: usize = 8;
 /// Access rules that one answer to DeleteAcls tells once more because several filters mean them.
 pub const ACLS_REPEATED_MAX: usize = 10_000;
 /// What one commit writes beside its metadata, in bytes: each offset repeats the names of its group and topic. Kafka's default is an eighth of it.

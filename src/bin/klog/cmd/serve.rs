@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
@@ -37,27 +36,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting the runtime")?;
-    let _listening = keep_listening(runtime.handle().clone()).context("starting a thread")?;
     let outcome = runtime.block_on(serve(config, talk));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();
     outcome
-}
-
-/// How long nobody looks at sockets and timers at most, while one request keeps its thread.
-const DEAF_MAX: Duration = Duration::from_millis(200);
-
-/// The runtime's thread that has heard of a request serves it, and wakes no other to listen meanwhile (tokio issue 4730): one costly request, or
-/// one wait for the disk, would stop all connections and the heartbeats. Any new task wakes one, which listens from then on. So it goes
-/// until what is returned is dropped.
-fn keep_listening(runtime: tokio::runtime::Handle) -> std::io::Result<mpsc::Sender<Infallible>> {
-    let (kept, end) = mpsc::channel();
-    let wake = move || {
-        while end.recv_timeout(DEAF_MAX) == Err(mpsc::RecvTimeoutError::Timeout) {
-            runtime.spawn(async {});
-        }
-    };
-    std::thread::Builder::new().name("klog-waker".to_owned()).spawn(wake).map(|_| kept)
 }
 
 /// Each connection and each segment takes a descriptor, and the limit that most shells give is meant for programs that need few.
@@ -381,17 +363,5 @@ mod tests {
         ] {
             assert!(peers(text).expect_err(text).contains(words), "{text}");
         }
-    }
-
-    #[test]
-    fn a_task_that_keeps_its_thread_stops_no_timer() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
-        let _listening = keep_listening(runtime.handle().clone()).expect("a thread");
-        let (done, waiting) = mpsc::channel();
-        // Both threads rest until the first timer, and the one that hears it runs its task.
-        let after = |ms| tokio::time::sleep(Duration::from_millis(ms));
-        runtime.spawn(async move { (after(150).await, done.send(())) });
-        let keeping = runtime.spawn(async move { (after(50).await, waiting.recv_timeout(Duration::from_secs(20))).1 });
-        assert_eq!(runtime.block_on(keeping).expect("no panic"), Ok(()));
     }
 }

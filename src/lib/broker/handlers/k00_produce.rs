@@ -1,10 +1,13 @@
 //! Key 0, Produce: each partition's batch is checked whole, appended, and answered as far as `acks` asks.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::access::AclOperation;
-use crate::log::{AppendError, InvalidBatch, ValidBatch, validate};
+use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName};
 use crate::wire::api::k00_produce::{
@@ -32,12 +35,23 @@ const TOPIC_ID_VERSION: i16 = 13;
 const ABORTABLE_VERSION: i16 = 11;
 /// First version whose clients leave it to the broker to add partitions to a transaction (KIP-890).
 const ADDING_VERSION: i16 = 12;
+/// What one batch may unpack to on the connection's thread: four times what clients put into one by default, and some 10 ms of work.
+const IN_PLACE_BYTES_MAX: usize = 4 << 20;
+/// How long a request may go on to unpack there.
+const IN_PLACE_MS_MAX: u64 = 10;
 
 /// Where the answer for a partition stands in the response.
 #[derive(Clone, Copy)]
 struct Place {
     topic: usize,
     partition: usize,
+}
+
+/// A batch that takes long to check: that is done on another thread.
+struct Costly {
+    place: Place,
+    on: Arc<Partition>,
+    records: Bytes,
 }
 
 /// The first batch that a transaction brings to a partition: its coordinator has to be asked.
@@ -54,14 +68,32 @@ struct Waiting {
     written: Written,
 }
 
+/// What a request has come to so far. A batch goes through those of the three lists that it needs, in their order.
+#[derive(Default)]
+struct Progress {
+    response: ProduceResponse,
+    costly: Vec<Costly>,
+    openings: Vec<Opening>,
+    waiting: Vec<Waiting>,
+}
+
+/// What holds for all batches of a request.
+#[derive(Clone, Copy)]
+struct Terms {
+    version: i16,
+    acks: Acks,
+    is_transactional: bool,
+    began: Tick,
+    deadline: Tick,
+}
+
 /// Writes what can be written; the answer comes at once unless it has to wait.
 pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mut Turn) -> Step<ProduceResponse> {
-    let acks = Acks::try_from(request.acks);
-    let now = cx.node.clock().tick();
-    let mut response = ProduceResponse::default();
-    let (mut waiting, mut openings) = (Vec::new(), Vec::new());
-    let mut failed = false;
-    let transactional = request.transactional_id.is_some();
+    let began = cx.node.clock().tick();
+    let deadline = began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let is_transactional = request.transactional_id.is_some();
+    let terms = Acks::try_from(request.acks).ok().map(|acks| Terms { version, acks, is_transactional, began, deadline });
+    let mut progress = Progress::default();
     let txn_denied = request.transactional_id.as_deref().and_then(|id| cx.may(AclOperation::Write, On::Transaction(id)).err());
     for (name, topic_id, partitions) in by_topic(request.topic_data, version) {
         let table = cx.node.partitions.table();
@@ -71,51 +103,76 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
         let denied = txn_denied.or_else(|| named.and_then(|named| cx.may(AclOperation::Write, On::Topic(named)).err()));
         let mut answers = Vec::with_capacity(partitions.len());
         for data in partitions {
-            let index = data.index;
-            let place = Place { topic: response.responses.len(), partition: answers.len() };
-            let answer = match (&acks, denied) {
+            let (index, none) = (data.index, Bytes::new());
+            let (named_as, records) = ((name.as_str(), topic_id, index), data.records.bytes().unwrap_or(&none));
+            let place = Place { topic: progress.response.responses.len(), partition: answers.len() };
+            let answer = match (terms, denied) {
                 (_, Some(code)) => refused(code),
-                (Err(_), None) => refused(ErrorCode::InvalidRequiredAcks),
-                (Ok(acks), None) => match write(cx, version, (&name, topic), data, *acks, transactional, turn.more) {
-                    Ok((on, written)) => {
-                        if turn.more {
-                            turn.gathered(&on);
-                        }
-                        let answer = answer_of(&written);
-                        if written.must_wait(*acks) {
-                            waiting.push(Waiting { place, on, written });
-                        }
-                        answer
-                    }
-                    Err(NotWritten::Refused(answer)) => *answer,
-                    Err(NotWritten::Opens(on, batch)) => {
-                        openings.push(Opening { place, on, batch: *batch });
-                        ResponsePartitionResponse::default()
-                    }
-                },
+                (None, None) => refused(ErrorCode::InvalidRequiredAcks),
+                (Some(terms), None) => progress.take(place, write(cx, terms, named_as, topic, records, turn), terms.acks),
             };
-            failed |= answer.error_code != ErrorCode::None.code();
+            if comes_again(answer.error_code) {
+                turn.gaps.refused(named_as, records);
+            }
             answers.push(ResponsePartitionResponse { index, ..answer });
         }
-        response.responses.push(ResponseTopic { name, topic_id, partition_responses: answers });
+        progress.response.responses.push(ResponseTopic { name, topic_id, partition_responses: answers });
     }
-    let deadline = now.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
-    if let (Ok(acks), false, Some(id)) = (&acks, openings.is_empty(), request.transactional_id) {
-        let opened = open(Arc::clone(cx), version, id, openings, (response, waiting), *acks, deadline);
-        return Step::Held(Box::pin(opened));
+    let Some(terms) = terms else { return Step::Done(Answer::from(progress.response)) };
+    if !progress.costly.is_empty() || !progress.openings.is_empty() {
+        return Step::Held(Box::pin(write_rest(Arc::clone(cx), terms, request.transactional_id, progress)));
     }
-    match acks {
+    match terms.acks {
         // Nobody reads an answer; a closed connection makes the client look for what is wrong.
-        Ok(Acks::None) if failed => Step::Close,
-        Ok(Acks::None) => Step::Silent,
-        _ if waiting.is_empty() => {
-            if failed {
-                response.node_endpoints = endpoints(cx, &response);
+        Acks::None if progress.has_failed() => Step::Close,
+        Acks::None => Step::Silent,
+        Acks::Leader | Acks::All if progress.waiting.is_empty() => Step::Done(progress.into_answer(cx)),
+        Acks::Leader | Acks::All => Step::Later(Box::pin(finish(Arc::clone(cx), terms, progress))),
+    }
+}
+
+impl Progress {
+    /// Lines a batch up for what it needs yet, and gives its answer as it is so far.
+    fn take(&mut self, place: Place, outcome: Write, acks: Acks) -> ResponsePartitionResponse {
+        match outcome {
+            Ok((on, written)) => {
+                let answer = answer_of(&written);
+                if written.must_wait(acks) {
+                    self.waiting.push(Waiting { place, on, written });
+                }
+                return answer;
             }
-            Step::Done(Answer::from(response))
+            Err(NotWritten::Refused(answer)) => return *answer,
+            Err(NotWritten::Costly(on, records)) => self.costly.push(Costly { place, on, records }),
+            Err(NotWritten::Opens(on, batch)) => self.openings.push(Opening { place, on, batch: *batch }),
         }
-        Ok(acks) => Step::Later(Box::pin(finish(Arc::clone(cx), response, waiting, acks, deadline))),
-        Err(_) => Step::Done(Answer::from(response)),
+        ResponsePartitionResponse::default()
+    }
+
+    /// Puts an answer in the place of an earlier one.
+    fn answer(&mut self, place: Place, answer: ResponsePartitionResponse) {
+        let topic = self.response.responses.get_mut(place.topic);
+        if let Some(known) = topic.and_then(|topic| topic.partition_responses.get_mut(place.partition)) {
+            *known = ResponsePartitionResponse { index: known.index, ..answer };
+        }
+    }
+
+    fn answers(&self) -> impl Iterator<Item = &ResponsePartitionResponse> {
+        self.response.responses.iter().flat_map(|topic| &topic.partition_responses)
+    }
+
+    fn has_failed(&self) -> bool {
+        self.answers().any(|answer| answer.error_code != ErrorCode::None.code())
+    }
+
+    /// With where the leaders are that it names (KIP-951).
+    fn into_answer(mut self, cx: &Context) -> Answer<ProduceResponse> {
+        if self.has_failed() {
+            let leaders = self.answers().filter_map(|answer| BrokerId::new(answer.current_leader.leader_id)).collect();
+            let endpoint = |node_id, host, port, rack| ResponseNodeEndpoint { node_id, host, port, rack };
+            self.response.node_endpoints = leader_endpoints(cx, &leaders, endpoint);
+        }
+        Answer::from(self.response)
     }
 }
 
@@ -152,52 +209,51 @@ fn by_topic(topics: Vec<crate::wire::api::k00_produce::RequestTopicData>, versio
     shares
 }
 
-/// Writes the first batches of a transaction, those that its coordinator confirms, and waits for whatever the request has to wait for.
-async fn open(
-    cx: Arc<Context>,
-    version: i16,
-    transactional_id: String,
-    openings: Vec<Opening>,
-    (mut response, mut waiting): (ProduceResponse, Vec<Waiting>),
-    acks: Acks,
-    deadline: Tick,
-) -> Outcome<ProduceResponse> {
+/// Writes what could not be written in place, and waits for whatever the request has to wait for.
+async fn write_rest(cx: Arc<Context>, terms: Terms, transactional_id: Option<String>, mut progress: Progress) -> Outcome<ProduceResponse> {
+    // One at a time: the batches of others come in between.
+    for Costly { place, on, records } in std::mem::take(&mut progress.costly) {
+        let (node, rules) = (Arc::clone(&cx.node), rules_in(terms.version, &on.rules()).into_owned());
+        let outcome = match cx.node.costly.run(move || validate(&records, &rules, node.clock().wall())).await {
+            Some(Ok(batch)) => appended(&on, on.append(&batch, terms.acks, cx.node.clock().tick(), cx.node.clock().wall()), batch),
+            Some(Err(error)) => Err(invalid(&error, &on)),
+            None => Err(ErrorCode::UnknownServerError.into()),
+        };
+        let answer = progress.take(place, outcome, terms.acks);
+        progress.answer(place, answer);
+    }
+    if let Some(id) = transactional_id {
+        write_openings(&cx, terms, &id, &mut progress).await;
+    }
+    match terms.acks {
+        Acks::None if progress.has_failed() => Err(Close),
+        Acks::None => Ok(None),
+        Acks::Leader | Acks::All => Ok(Some(finish(cx, terms, progress).await)),
+    }
+}
+
+/// Writes the first batches of a transaction, those that its coordinator confirms.
+async fn write_openings(cx: &Context, Terms { version, acks, .. }: Terms, transactional_id: &str, progress: &mut Progress) {
     let asked = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
     // A producer has one id and one epoch at a time; whoever sends others is asked about each.
     let mut by_producer: BTreeMap<(i64, i16), Vec<Opening>> = BTreeMap::new();
-    for opening in openings {
+    for opening in std::mem::take(&mut progress.openings) {
         by_producer.entry((opening.batch.header.producer_id, opening.batch.header.producer_epoch)).or_default().push(opening);
     }
     for ((id, epoch), openings) in by_producer {
         let partitions: Vec<_> = openings.iter().map(|opening| (Arc::clone(&opening.on), opening.batch.header.base_sequence)).collect();
         let by = ProducerStamp { id, epoch, base_sequence: 0 };
-        let proofs = cx.node.prove_transaction(asked, &transactional_id, by, &partitions).await;
+        let proofs = cx.node.prove_transaction(asked, transactional_id, by, &partitions).await;
         for (Opening { place, on, batch }, proof) in openings.into_iter().zip(proofs) {
             let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
             let written = match proof {
                 Ok(proof) => on.append(&ValidBatch { proof, ..batch }, acks, tick, now).map_err(|error| not_written(&error)),
                 Err(code) => Err(unconfirmed(code, asked, version)),
             };
-            let answer = match written {
-                Ok(written) => {
-                    let answer = answer_of(&written);
-                    if written.must_wait(acks) {
-                        waiting.push(Waiting { place, on, written });
-                    }
-                    answer
-                }
-                Err(refused) => refused,
-            };
-            if let Some(known) = at(&mut response, place) {
-                *known = ResponsePartitionResponse { index: known.index, ..answer };
-            }
+            let answer = progress.take(place, written.map(|written| (on, written)).map_err(NotWritten::from), acks);
+            progress.answer(place, answer);
         }
     }
-    if acks == Acks::None {
-        let failed = response.responses.iter().flat_map(|topic| &topic.partition_responses).any(|answer| answer.error_code != 0);
-        return if failed { Err(Close) } else { Ok(None) };
-    }
-    Ok(Some(finish(cx, response, waiting, acks, deadline).await))
 }
 
 fn unconfirmed(code: ErrorCode, asked: InTxn, version: i16) -> ResponsePartitionResponse {
@@ -207,14 +263,15 @@ fn unconfirmed(code: ErrorCode, asked: InTxn, version: i16) -> ResponsePartition
     ResponsePartitionResponse { error_message, ..refused(code) }
 }
 
-fn at(response: &mut ProduceResponse, place: Place) -> Option<&mut ResponsePartitionResponse> {
-    response.responses.get_mut(place.topic).and_then(|topic| topic.partition_responses.get_mut(place.partition))
-}
+/// Where a batch was written and how, or why not.
+type Write = Result<(Arc<Partition>, Written), NotWritten>;
 
 /// Why a batch was not written.
 enum NotWritten {
     /// This is the answer.
     Refused(Box<ResponsePartitionResponse>),
+    /// It is not checked yet.
+    Costly(Arc<Partition>, Bytes),
     /// It begins a transaction in this partition.
     Opens(Arc<Partition>, Box<ValidBatch>),
 }
@@ -235,15 +292,17 @@ fn refused(code: ErrorCode) -> ResponsePartitionResponse {
     ResponsePartitionResponse { error_code: code.code(), base_offset: -1, ..ResponsePartitionResponse::default() }
 }
 
-fn write(
-    cx: &Context,
-    version: i16,
-    (name, topic): (&str, Option<&Arc<Topic>>),
-    data: RequestPartitionData,
-    acks: Acks,
-    transactional: bool,
-    more: bool,
-) -> Result<(Arc<Partition>, Written), NotWritten> {
+/// Whether a batch that is refused so is sent again as it is.
+fn comes_again(code: i16) -> bool {
+    use ErrorCode::{KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
+    matches!(ErrorCode::from(code), NotLeaderOrFollower | NotEnoughReplicas | UnknownTopicOrPartition | UnknownTopicId | KafkaStorageError)
+}
+
+/// A partition as a request names it: the topic's name or its id, and the number.
+type NamedAs<'a> = (&'a str, TopicId, i32);
+
+fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<Topic>>, records: &Bytes, turn: &mut Turn) -> Write {
+    let (Terms { version, acks, .. }, (name, _, index)) = (terms, named_as);
     let unknown = if TOPIC_ID_VERSION <= version { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
     let internal = |name: &str| TopicName::new(name).is_ok_and(|name| name.is_internal());
     let Some(topic) = topic else {
@@ -252,25 +311,36 @@ fn write(
     if topic.name.is_internal() {
         return Err(ErrorCode::InvalidTopicException.into());
     }
-    let Some(partition) = topic.partition(data.index) else {
-        let elsewhere = elsewhere(cx, topic, data.index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let Some(partition) = topic.partition(index) else {
+        let elsewhere = elsewhere(cx, topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         return Err(not_written(&elsewhere.into()).into());
     };
-    let rules = partition.rules();
-    let now = cx.node.clock().wall();
-    let none = bytes::Bytes::new();
-    let records = data.records.bytes().unwrap_or(&none);
-    if !transactional && says_transactional(records) {
+    if !terms.is_transactional && says_transactional(records) {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
-    let valid = if ZSTD_VERSION <= version {
-        validate(records, &rules, now)
-    } else {
-        validate(records, &crate::log::ValidateRules { zstd_allowed: false, ..(*rules).clone() }, now)
+    if turn.gaps.holds_back(named_as, records, |batch| partition.misses_before(batch)) {
+        // It has every client send the batch again without looking for another leader.
+        let error_message = Some("an earlier batch of this producer was refused a moment ago, and has to come first".to_owned());
+        return Err(ResponsePartitionResponse { error_message, ..refused(ErrorCode::NotEnoughReplicas) }.into());
+    }
+    let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
+    let work_bytes_max = if tick.ms_since(terms.began) < IN_PLACE_MS_MAX { IN_PLACE_BYTES_MAX } else { 0 };
+    let valid = validate_within(records, &rules_in(version, &partition.rules()), now, work_bytes_max);
+    let batch =
+        valid.map_err(|error| invalid(&error, partition))?.ok_or_else(|| NotWritten::Costly(Arc::clone(partition), records.clone()))?;
+    let written = match turn.more {
+        true => partition.gather(&batch, acks, tick, now).inspect(|_| turn.gathered(partition)),
+        false => partition.append(&batch, acks, tick, now),
     };
-    let batch = valid.map_err(|error| invalid(&error, partition))?;
-    let tick = cx.node.clock().tick();
-    let written = if more { partition.gather(&batch, acks, tick, now) } else { partition.append(&batch, acks, tick, now) };
+    appended(partition, written, batch)
+}
+
+/// A topic's rules as they hold for a request of that version.
+fn rules_in(version: i16, rules: &ValidateRules) -> Cow<'_, ValidateRules> {
+    if ZSTD_VERSION <= version { Cow::Borrowed(rules) } else { Cow::Owned(ValidateRules { zstd_allowed: false, ..rules.clone() }) }
+}
+
+fn appended(partition: &Arc<Partition>, written: Result<Written, WriteError>, batch: ValidBatch) -> Write {
     match written {
         Ok(written) => Ok((Arc::clone(partition), written)),
         Err(WriteError::Append(AppendError::NoTransaction { .. })) => Err(NotWritten::Opens(Arc::clone(partition), Box::new(batch))),
@@ -318,21 +388,9 @@ fn answer_of(written: &Written) -> ResponsePartitionResponse {
     }
 }
 
-/// Where the leaders are that an answer names (KIP-951).
-fn endpoints(cx: &Context, response: &ProduceResponse) -> Vec<ResponseNodeEndpoint> {
-    let answers = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    let leaders = answers.filter_map(|answer| BrokerId::new(answer.current_leader.leader_id)).collect();
-    leader_endpoints(cx, &leaders, |node_id, host, port, rack| ResponseNodeEndpoint { node_id, host, port, rack })
-}
-
 /// Waits for the disk and for the other replicas.
-async fn finish(
-    cx: Arc<Context>,
-    mut response: ProduceResponse,
-    waiting: Vec<Waiting>,
-    acks: Acks,
-    deadline: Tick,
-) -> Answer<ProduceResponse> {
+async fn finish(cx: Arc<Context>, Terms { acks, deadline, .. }: Terms, mut progress: Progress) -> Answer<ProduceResponse> {
+    let waiting = std::mem::take(&mut progress.waiting);
     let flush = |Waiting { on, written, .. }: &Waiting| {
         written.needs_flush.then(|| cx.node.flushes.begin(on, written.end(), cx.node.clock().wall()))
     };
@@ -348,14 +406,13 @@ async fn finish(
         if acks == Acks::All && code == ErrorCode::None {
             code = to_wire::outcome(on.committed(end, epoch, cx.node.clock().tick(), deadline).await);
         }
-        let leader = if code == ErrorCode::NotLeaderOrFollower { on.leader() } else { None };
-        if let Some(answer) = at(&mut response, place).filter(|_| code.is_error()) {
-            *answer = ResponsePartitionResponse { index: answer.index, ..refused(code) };
-            if let Some((leader, epoch)) = leader {
+        if code.is_error() {
+            let mut answer = refused(code);
+            if let Some((leader, epoch)) = on.leader().filter(|_| code == ErrorCode::NotLeaderOrFollower) {
                 answer.current_leader = ResponseCurrentLeader { leader_id: leader.get(), leader_epoch: epoch.get() };
             }
+            progress.answer(place, answer);
         }
     }
-    response.node_endpoints = endpoints(&cx, &response);
-    Answer::from(response)
+    progress.into_answer(&cx)
 }

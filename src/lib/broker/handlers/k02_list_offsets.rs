@@ -90,7 +90,7 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
             }
             let partition = cx.node.partitions.table().topic(&topic.name).and_then(|topic| topic.partition(index)).cloned();
             partitions.push(match partition {
-                Some(partition) => answer(partition, asked, version, sees).await,
+                Some(partition) => answer(cx, partition, asked, version, sees).await,
                 None => {
                     let table = cx.node.partitions.table();
                     let is_elsewhere = table.topic(&topic.name).is_some_and(|topic| elsewhere(cx, topic, index).is_some());
@@ -116,17 +116,17 @@ enum Sees {
     Debugger,
 }
 
-async fn answer(partition: Arc<Partition>, asked: &RequestPartition, version: i16, sees: Sees) -> ResponsePartition {
+async fn answer(cx: &Context, partition: Arc<Partition>, asked: &RequestPartition, version: i16, sees: Sees) -> ResponsePartition {
     let index = asked.partition_index;
     let Some(place) = Place::read(asked.timestamp, version) else { return failed(index, ErrorCode::UnsupportedVersion) };
     let known = LeaderEpoch::new(asked.current_leader_epoch);
     let found = match place {
-        Place::Latest | Place::Earliest | Place::EarliestLocal | Place::Tiered => Ok(find(&partition, place, known, sees)),
+        Place::Latest | Place::Earliest | Place::EarliestLocal | Place::Tiered => Some(find(&partition, place, known, sees)),
         // A time may lie in a part of the log that is not in memory.
-        Place::MaxTimestamp | Place::Time(_) => tokio::task::spawn_blocking(move || find(&partition, place, known, sees)).await,
+        Place::MaxTimestamp | Place::Time(_) => cx.node.look_ups.run(move || find(&partition, place, known, sees)).await,
     };
     match found {
-        Ok(Ok(found)) => {
+        Some(Ok(found)) => {
             let (timestamp, offset, epoch) =
                 found.map_or((None, None, None), |(timestamp, offset, epoch)| (timestamp, Some(offset), epoch));
             ResponsePartition {
@@ -137,11 +137,11 @@ async fn answer(partition: Arc<Partition>, asked: &RequestPartition, version: i1
                 ..ResponsePartition::default()
             }
         }
-        Ok(Err(error)) => match to_wire::read(&error) {
+        Some(Err(error)) => match to_wire::read(&error) {
             ErrorCode::OffsetNotAvailable if version < NOT_AVAILABLE_VERSION => failed(index, ErrorCode::LeaderNotAvailable),
             code => failed(index, code),
         },
-        Err(_) => failed(index, ErrorCode::UnknownServerError),
+        None => failed(index, ErrorCode::UnknownServerError),
     }
 }
 

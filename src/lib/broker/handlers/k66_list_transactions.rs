@@ -43,7 +43,7 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
             transaction_states.retain(|state| pattern.is_match(&state.transactional_id));
             Some(transaction_states)
         };
-        let Ok(Some(fitting)) = tokio::task::spawn_blocking(fitting).await else { return failed(ErrorCode::InvalidRegularExpression) };
+        let Some(Some(fitting)) = cx.node.costly.run(fitting).await else { return failed(ErrorCode::InvalidRegularExpression) };
         transaction_states = fitting;
     }
     match looked {

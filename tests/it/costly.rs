@@ -1,0 +1,69 @@
+//! Batches that are quickly sent and slowly checked.
+
+use std::fs;
+
+use bytes::Bytes;
+use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData};
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::codec::Records;
+use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
+
+use crate::cli_records::ok;
+use crate::raw::Raw;
+use crate::support::{LONG, Node, until};
+
+/// So many records of so many bytes, packed.
+fn packed(records_count: usize, key: Option<&[u8]>, value_len: usize) -> Bytes {
+    let (mut builder, value) =
+        (BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() }), vec![7; value_len]);
+    (0..records_count).for_each(|_| _ = builder.append(1_700_000_000_000, key, Some(&value), &[]).unwrap());
+    builder.finish().into()
+}
+
+/// One batch for each partition of `t`, from the first on.
+fn produce(acks: i16, batches: &[&Bytes]) -> ProduceRequest {
+    let data = |(index, batch): (i32, &&Bytes)| RequestPartitionData { index, records: Records::Here(Bytes::clone(batch)) };
+    let topic =
+        RequestTopicData { name: "t".to_owned(), partition_data: (0..).zip(batches).map(data).collect(), ..RequestTopicData::default() };
+    ProduceRequest { acks, timeout_ms: 30_000, topic_data: vec![topic], ..ProduceRequest::default() }
+}
+
+#[test]
+fn one_request_that_takes_long_keeps_nobody_waiting() {
+    let data = tempfile::tempdir().unwrap();
+    let node = Node::open_with(data.path(), &[], ("TOKIO_WORKER_THREADS", "1"));
+    ok(&node, &["topic", "create", "t", "-p", "200"], b"");
+    let mut slow = Raw::connect(node.address()).unwrap();
+    slow.send(9, &produce(1, &vec![&packed(200_000, None, 0); 200])).unwrap();
+    let has_records =
+        |index: i32| fs::metadata(data.path().join(format!("t-{index}/00000000000000000000.log"))).is_ok_and(|log| 0 < log.len());
+    until("the node is at work", LONG, || has_records(0).then_some(()));
+    assert_eq!(Raw::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default()).error_code, 0);
+    assert!(!has_records(199), "the answer waited for all of it");
+}
+
+#[test]
+fn what_is_checked_on_another_thread_keeps_its_place() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2", "-c", "cleanup.policy=compact"], b"");
+    let (small, large, keyless) = (packed(1, Some(b"k"), 1), packed(10, Some(b"k"), 1 << 20), packed(10, None, 1 << 20));
+    let requests = [produce(1, &[&small, &large]), produce(0, &[&large]), produce(-1, &[&small, &keyless]), produce(1, &[&large, &small])];
+    let mut raw = Raw::connect(node.address()).unwrap();
+    raw.send_together(9, &requests).unwrap();
+    let mut next = || {
+        let (_, ProduceResponse { responses, .. }) = raw.read::<ProduceRequest>(9).unwrap().unwrap();
+        responses[0].partition_responses.iter().map(|answer| (answer.index, answer.error_code, answer.base_offset)).collect::<Vec<_>>()
+    };
+    assert_eq!([next(), next(), next()], [[(0, 0, 0), (1, 0, 0)], [(0, 0, 11), (1, 87, -1)], [(0, 0, 12), (1, 0, 10)]]);
+    raw.send(9, &produce(0, &[&keyless])).unwrap();
+    assert_eq!(raw.read_frame().unwrap(), None, "who wants no answer learns of a refusal so");
+}
+
+#[test]
+fn a_transaction_may_begin_with_a_large_batch() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "1", "-c", "compression.type=gzip"], b"");
+    let line = [&vec![b'x'; 500_000][..], b"\n"].concat();
+    ok(&node, &["produce", "t", "--txn", "one"], &line);
+    assert!(ok(&node, &["consume", "t", "-e", "-X", "isolation.level=read_committed"], b"") == line);
+}
