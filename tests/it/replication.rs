@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use klog::broker::{Node, Partition};
-use klog::types::{PartitionIndex, TopicName, TopicPartition};
+use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch as k01;
 use klog::wire::api::k02_list_offsets as k02;
@@ -419,7 +419,7 @@ async fn what_was_acknowledged_outlives_its_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_records_are_gone_on_every_node() {
-    let nodes = Nodes::start(3, &["broker.session.timeout.ms=600000"]).await;
+    let nodes = Nodes::start(3, &["broker.session.timeout.ms=600000", "replica.high.watermark.checkpoint.interval.ms=600000"]).await;
     create(&nodes, TOPIC, &[]).await;
     let leading = leader(&nodes, TOPIC).unwrap();
     for value in ["a", "b", "c"] {
@@ -433,7 +433,44 @@ async fn deleted_records_are_gone_on_every_node() {
     for number in 1..=3 {
         let start = partition(nodes.server(number).node(), TOPIC).unwrap().with_log(|log| log.start().get());
         assert_eq!(start, Some(2), "node {number}");
+        let noted = std::fs::read_to_string(nodes.server(number).node().folder.path().join("log-start-offset-checkpoint"));
+        assert!(noted.is_ok_and(|noted| noted.contains("copied 0 2")), "node {number} would have them again after a crash");
     }
+    nodes.stop_all().await;
+}
+
+/// It would keep the value for good. Markers go by the same rule: it would keep a transaction open, or have a later one commit it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tombstone_waits_for_a_replica_that_is_away() {
+    let mut nodes = Nodes::start(3, &[PATIENT[0], PATIENT[1], "log.cleaner.backoff.ms=10"]).await;
+    let eager = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("delete.retention.ms", "0"), ("min.cleanable.dirty.ratio", "0")];
+    create(&nodes, TOPIC, &eager).await;
+    let leading = leader(&nodes, TOPIC).unwrap();
+    let (away, other) = (leading % 3 + 1, (leading + 1) % 3 + 1);
+    nodes.kill(away);
+    isr_is(&nodes, TOPIC, &[leading, other]).await;
+    let led = partition(nodes.server(leading).node(), TOPIC).unwrap();
+    let mut time = 0;
+    // A tombstone that is compacted once gets its time, and a later run may take it.
+    let mut compact_thrice = async |nodes: &Nodes, first_key: &[u8]| {
+        for key in [first_key, b"x", b"x", b"x"] {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            time += 1000;
+            builder.append(time, Some(key), (key == b"x").then_some(b"v"), &[]).unwrap();
+            let mut request = write(TOPIC, -1, 30_000, &["unused".into()]);
+            request.topic_data[0].partition_data[0].records = Records::Here(builder.finish().into());
+            let offset = nodes.ask(leading, 9, &request).await.responses[0].partition_responses[0].base_offset;
+            assert!(0 <= offset);
+            until("it is compacted", LONG, || led.with_log(|log| offset <= log.cleaned_to().get()).filter(|is| *is));
+        }
+    };
+    let has_tombstone = || led.read_copy(Offset::ZERO, 1).unwrap().is_some_and(|batch| batch.windows(4).any(|key| key == b"gone"));
+    compact_thrice(&nodes, b"gone").await;
+    assert!(has_tombstone());
+    nodes.open(away).await;
+    isr_is(&nodes, TOPIC, &[1, 2, 3]).await;
+    compact_thrice(&nodes, b"x").await;
+    assert!(!has_tombstone());
     nodes.stop_all().await;
 }
 

@@ -90,6 +90,8 @@ pub struct CleanRules {
     pub now: WallMs,
     /// `delete.retention.ms`: how long a tombstone or a marker stays after the first run that saw it.
     pub delete_retention_ms: i64,
+    /// Whether tombstones and markers stay, though their time is over.
+    pub keeps_ends: bool,
     /// Aborted transactions that reach into the part that is compacted.
     pub aborted: AbortedRanges,
     /// Of each producer that is remembered the last batch: it stays, empty if need be, so that its sequence and its epoch do.
@@ -214,7 +216,7 @@ impl<'a> Cleaner<'a> {
     fn horizon(&self, header: &BatchHeader) -> Horizon {
         if !header.attributes.has_delete_horizon() {
             Horizon::New(self.rules.now.0.saturating_add(self.rules.delete_retention_ms))
-        } else if header.base_timestamp <= self.rules.now.0 {
+        } else if header.base_timestamp <= self.rules.now.0 && !self.rules.keeps_ends {
             Horizon::Passed
         } else {
             Horizon::Ahead

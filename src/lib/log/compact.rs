@@ -89,6 +89,13 @@ pub(super) enum Step {
 }
 
 impl CompactJob {
+    /// One after which all tombstones and markers are still there: a replica that lacks them has what they end, and would keep it for good.
+    #[must_use]
+    pub fn keeping_ends(mut self) -> CompactJob {
+        self.rules.keeps_ends = true;
+        self
+    }
+
     /// Reads the segments twice, once for the keys, and writes what stays of them. Takes long. Each new segment is given to `exchange`, which has
     /// [`Log::compacted`] put it in place; where that returns `false` the run is over.
     pub fn run(self, exchange: impl FnMut(&mut Compacted) -> Result<bool, LogError>) -> Result<(), LogError> {
@@ -318,6 +325,7 @@ impl Log {
         let rules = CleanRules {
             now,
             delete_retention_ms: topic.delete_retention_ms,
+            keeps_ends: false,
             aborted: AbortedRanges::new(&aborted),
             last_of_producers,
             last: end.get().checked_sub(1),

@@ -338,6 +338,11 @@ impl Replica {
         self.assignment.leader == Some(self.me)
     }
 
+    /// Whether every replica is in sync, and so has all that is committed.
+    pub fn are_all_in_sync(&self) -> bool {
+        self.assignment.replicas.is_subset(&self.assignment.isr)
+    }
+
     /// What the controller last said.
     pub fn assignment(&self) -> &Assignment {
         &self.assignment

@@ -52,6 +52,8 @@ pub enum Copied {
     AskOn,
     /// Ask on, once a lower recovery point than was noted is noted.
     NoteRecoveryPoint,
+    /// Ask on, once the log's new start is noted: the question tells the leader of it, which then says that the records are deleted.
+    NoteStart,
     /// Ask where the leader's log begins and ends.
     AskRange,
     /// Ask again later.
@@ -102,15 +104,16 @@ impl Partition {
             Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
             Todo::Append => {
                 let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
-                let segments_count = log.segments_count();
+                let (segments_count, start) = (log.segments_count(), log.start());
                 let appended = log.append_as_follower(batches, now);
                 let chores = Chores::after_append(log, segments_count, now);
                 state.log_grown(tick, asked.from);
                 appended?;
                 state.step(tick, Event::Learned { high_watermark, start: log_start });
+                let has_trimmed = state.log.as_ref().is_some_and(|log| start < log.start());
                 drop(guard);
                 self.begin(chores);
-                return Ok(Copied::AskOn);
+                return Ok(if has_trimmed { Copied::NoteStart } else { Copied::AskOn });
             }
         };
         state.log_cut(tick);

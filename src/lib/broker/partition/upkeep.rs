@@ -1,7 +1,7 @@
 //! What is done to a partition's log beside requests: syncs, compaction, retention. The lock is held to get a job and to report on it, never
 //! while it runs. Must never know when any of this is due.
 
-use crate::log::{FlushJob, Housekeeping, Log, LogError, SpareJob};
+use crate::log::{CompactJob, FlushJob, Housekeeping, Log, LogError, SpareJob};
 use crate::os::PrefaultJob;
 use crate::types::WallMs;
 
@@ -80,7 +80,8 @@ impl Partition {
             let state = self.lock();
             let high_watermark = state.replica.high_watermark();
             let Some(log) = &state.log else { return Ok(()) };
-            log.compact_job(now, log.cleanable_end(high_watermark))?
+            let job = log.compact_job(now, log.cleanable_end(high_watermark))?;
+            if state.replica.are_all_in_sync() { job } else { job.map(CompactJob::keeping_ends) }
         };
         let Some(job) = job else { return Ok(()) };
         job.run(|made| match &mut self.lock().log {

@@ -273,7 +273,7 @@ impl Fetcher {
     }
 
     async fn take_answers(&mut self, response: FetchResponse, asked: &BTreeMap<Key, Asked>) {
-        let mut note_recovery = false;
+        let (mut note_recovery, mut note_start) = (false, false);
         for topic in response.responses {
             for answer in topic.partitions {
                 let Some(key) = key(topic.topic_id, answer.partition_index) else { continue };
@@ -282,7 +282,8 @@ impl Fetcher {
                 let copied = self.copied(Arc::clone(&followed.partition), *asked, answer).await;
                 match copied {
                     Ok(Copied::Ignored) => _ = self.ask(key),
-                    Ok(copied @ (Copied::AskOn | Copied::NoteRecoveryPoint)) => {
+                    Ok(copied @ (Copied::AskOn | Copied::NoteRecoveryPoint | Copied::NoteStart)) => {
+                        note_start |= copied == Copied::NoteStart;
                         note_recovery |= copied == Copied::NoteRecoveryPoint;
                         if let Some(followed) = self.followed.get_mut(&key) {
                             followed.rest_ms = 0;
@@ -307,6 +308,8 @@ impl Fetcher {
         if note_recovery {
             let node = Arc::clone(&self.node);
             let _ = tokio::task::spawn_blocking(move || node.partitions.checkpoint()).await;
+        } else if note_start {
+            self.node.checkpoint_marks().await;
         }
     }
 
