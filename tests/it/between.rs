@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use klog::wire::api::ApiKey;
+use klog::wire::api::{ApiKey, Request};
+use klog::wire::codec::Reader;
+use klog::wire::header::{RequestHeader, encode_request};
 
 use crate::support::Node;
 
@@ -62,9 +64,20 @@ impl Watched {
         let to = self.node.address().to_owned();
         self.before(api, move |request, _| {
             let mut far = TcpStream::connect(to).unwrap();
-            far.write_all(&[&u32::try_from(request.len()).unwrap().to_be_bytes()[..], request].concat()).unwrap();
+            far.write_all(&framed(request)).unwrap();
             far.read_exact(&mut [0; 4]).unwrap();
             request.clear();
+        });
+    }
+
+    /// The node gets the next request of this kind otherwise than it was sent, and so answers what it never would.
+    pub fn changes<R: Request>(&self, change: impl FnOnce(&mut R) + Send + 'static) {
+        self.before(R::KEY, |bytes, _| {
+            let mut input = Reader::new(std::mem::take(bytes).into());
+            let header = RequestHeader::read(&mut input).unwrap();
+            let mut request = R::get(R::KEY.version(header.version), &mut input).unwrap();
+            change(&mut request);
+            *bytes = encode_request(&header, &request).bytes;
         });
     }
 
@@ -99,6 +112,10 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, is_cut: &A
         if request.is_empty() || is_cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        far.write_all(&[&len[..], &request].concat())?;
+        far.write_all(&framed(&request))?;
     }
+}
+
+fn framed(request: &[u8]) -> Vec<u8> {
+    [&u32::try_from(request.len()).unwrap().to_be_bytes()[..], request].concat()
 }

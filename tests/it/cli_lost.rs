@@ -1,6 +1,9 @@
 //! Verbs whose answers get lost on the way, and whose records go before they are read: what they say then is true.
 
 use klog::wire::api::ApiKey;
+use klog::wire::api::k01_fetch::FetchRequest;
+use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
+use klog::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -94,4 +97,48 @@ fn who_reads_to_an_end_gives_up_a_group_that_cannot_be_joined() {
         let output = klog(&watched.node, &words, b"");
         assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("joining the group"), "{output:?}");
     }
+}
+
+/// What is asked for next, the start and the end, is answered as if that time was.
+fn lists_instead(watched: &Watched, timestamp: i64) {
+    for _ in 0..2 {
+        watched.changes(move |asked: &mut ListOffsetsRequest| asked.topics[0].partitions[0].timestamp = timestamp);
+    }
+}
+
+#[test]
+fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
+    ok(&watched.node, &["produce", "t"], lines(4..=6).as_bytes());
+    let twice = "t-0 is copied up to offset 3, and its leader has less";
+    for (words, code, says) in [("consume t -o 3 -e", 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 1, twice)] {
+        watched.changes(|asked: &mut FetchRequest| asked.topics[0].partitions[0].fetch_offset = 99);
+        let ended = through(&watched, words, b"");
+        assert!(ended.0 == Some(code) && ended.1.contains(says), "{words}: {ended:?}");
+    }
+    lists_instead(&watched, -2);
+    let (code, said) = through(&watched, "topic copy t c --txn id", b"");
+    assert!(code == Some(1) && said.contains(twice), "{said}");
+    ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
+    check(&watched.node, &["consume", "c", "-e", "-X", "isolation.level=read_committed"], &lines(1..=6));
+}
+
+#[test]
+fn a_log_without_an_end_is_not_empty() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    lists_instead(&watched, i64::MAX);
+    check(&watched.node, &["consume", "t", "-e"], "x\n");
+}
+
+#[test]
+fn a_group_that_is_not_described_is_not_dead() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    check(&watched.node, &["consume", "t", "-g", "g", "-c", "1", "--protocol", "consumer"], "x\n");
+    watched.changes(|asked: &mut ConsumerGroupDescribeRequest| asked.group_ids[0].clear());
+    let (code, said) = through(&watched, "group describe g", b"");
+    assert!(code == Some(1) && said.contains("INVALID_GROUP_ID"), "{said}");
 }

@@ -228,7 +228,7 @@ fn tried_text(tried: &[Tried]) -> String {
 /// The broker's words, and Kafka's code where the words do not stand for themselves.
 fn broker_text(code: ErrorCode, message: Option<&str>) -> String {
     match message {
-        Some(message) if !message.is_empty() => format!("{message} ({code})"),
+        Some(message) if !message.is_empty() && message != code.name() => format!("{message} ({code})"),
         Some(_) | None => code.name().to_owned(),
     }
 }

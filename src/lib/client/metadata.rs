@@ -110,8 +110,8 @@ impl Cluster {
         true
     }
 
-    /// Takes over what a newer answer says: brokers wholly, and the topics that it speaks of. Leaders of an older epoch than the
-    /// known one are stale news from a broker that lags behind, as long as it is the same topic. Brokers that give topics no ids do not tell:
+    /// Takes over what a newer answer says: brokers wholly, and the topics that it speaks of. Fewer partitions, and leaders of an older
+    /// epoch, are stale news from a broker that lags behind, as long as it is the same topic. Brokers that give topics no ids do not tell:
     /// there the newer answer counts, for the epochs of a topic that was made again begin anew.
     pub(crate) fn merge(&mut self, newer: &Cluster, all_topics: bool) {
         self.id.clone_from(&newer.id);
@@ -132,6 +132,7 @@ impl Cluster {
                     let Some(old) = known.partition(partition.index).filter(|old| partition.epoch < old.epoch) else { continue };
                     *partition = old.clone();
                 }
+                topic.partitions.extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
             }
             self.topics.insert(name.clone(), topic);
         }
@@ -206,6 +207,17 @@ mod tests {
         assert!(!known.learn_leader(&tp, BrokerId::new(9).expect("positive"), LeaderEpoch::new(6).expect("positive")));
         assert!(known.learn_leader(&tp, BrokerId::new(9).expect("positive"), LeaderEpoch::new(7).expect("positive")));
         assert_eq!(leader(&known), Some(9));
+    }
+
+    #[test]
+    fn a_topic_loses_no_partitions() {
+        let mut known = cluster(1, 5);
+        let topic = known.topics.get_mut("t").expect("is there");
+        topic.partitions.push(PartitionInfo { index: PartitionIndex::new(1).expect("positive"), ..topic.partitions[0].clone() });
+        known.merge(&cluster(1, 5), false);
+        assert_eq!(known.topics["t"].partitions.len(), 2);
+        known.merge(&cluster_with(Uuid::from_bytes([2; 16]), 1, 0), false);
+        assert_eq!(known.topics["t"].partitions.len(), 1, "that is another one");
     }
 
     #[test]

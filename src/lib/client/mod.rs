@@ -196,14 +196,14 @@ impl Client {
         self.topic_now(name, create).await
     }
 
-    /// One topic as a broker says now.
+    /// One topic as a broker says now, with what another one has said that is newer.
     pub async fn topic_now(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
         self.retry("Metadata", async || {
             let answer = self.ask_metadata(Topics::Named(names), create).await?;
             if let Some(topic) = answer.topics.get(name) {
-                return Ok(topic.clone());
+                return Ok(self.cluster().topics.get(name).unwrap_or(topic).clone());
             }
             match answer.failed.get(name.as_str()).copied().unwrap_or(ErrorCode::UnknownTopicOrPartition) {
                 // A topic that is being made is not there yet; everything else about a missing topic is final.

@@ -163,7 +163,10 @@ impl Mirror {
         let mut report = Report::new(self.talk, "topics", &["topic", "partitions", "records", "target"]);
         for topic in topics {
             let tps = place::partitions_of(&self.from, topic.name.as_str(), None)?;
-            let ends = Ends::read(&self.from, &tps)?;
+            let mut ends = Ends::read(&self.from, &tps)?;
+            if let Some((_, error)) = ends.failed.pop() {
+                return Err(error.into());
+            }
             let records: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
             let there = if target.topics.contains_key(&topic.name) { "is there" } else { "would be made" };
             let row = vec![topic.name.to_string(), topic.partitions.len().to_string(), records.to_string(), there.to_owned()];

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use klog::client::{ClientError, Consumer, Isolation, OffsetSpec};
+use klog::client::{ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
 use crate::output::Talk;
@@ -76,6 +76,19 @@ impl Ends {
     /// Every partition that answered.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.known.keys()
+    }
+}
+
+/// Tells where reading does not go on from where it was.
+pub fn tell_jump(talk: Talk, fetched: &Fetched, end: Option<Offset>) {
+    let tp = fetched.tp();
+    if let Some(skipped) = fetched.skipped() {
+        tell_skipped(talk, tp, skipped, end);
+    }
+    if let Some(Range { start, end: was }) = fetched.rewound() {
+        talk.warn(format!(
+            "{tp}: the log ends before offset {was}, or was cut there: it is read from {start} on, and records may come again"
+        ));
     }
 }
 

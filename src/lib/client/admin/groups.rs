@@ -23,7 +23,7 @@ use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup
 use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup as ListedGroup};
 use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
 use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic};
-use crate::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
+use crate::wire::api::k69_consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use crate::wire::error::ErrorCode;
 
 /// The newest version of OffsetCommit that says how long the offsets are kept.
@@ -300,14 +300,15 @@ impl Admin {
     /// A group of the protocol of KIP-848; `None` where it is not one or the broker does not know the protocol.
     async fn describe_new_group(&self, group: &str, coordinator: BrokerId) -> Result<Option<GroupInfo>, ClientError> {
         let request = ConsumerGroupDescribeRequest { group_ids: vec![group.to_owned()], ..ConsumerGroupDescribeRequest::default() };
-        let response = match self.client.call(coordinator, &request).await {
+        let code = |r: &ConsumerGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
+        let response = match self.client.at_coordinator(group, &request, code).await {
             Ok(response) => response,
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let Some(answer) = response.groups.into_iter().find(|g| ErrorCode::from(g.error_code) == ErrorCode::None) else {
-            return Ok(None);
-        };
+        let is_none = |code| matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion);
+        let Some(answer) = response.groups.into_iter().find(|g| !is_none(g.error_code)) else { return Ok(None) };
+        ClientError::check(|| subject(group), answer.error_code, answer.error_message.clone())?;
         let member = |m: crate::wire::api::k69_consumer_group_describe::ResponseMember| GroupMember {
             id: m.member_id,
             instance_id: m.instance_id,

@@ -82,6 +82,8 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
             }
         };
+        let edges: BTreeSet<&TopicPartition> =
+            asked.iter().filter(|(_, spec)| matches!(spec, OffsetSpec::Earliest | OffsetSpec::Latest)).map(|(tp, _)| tp).collect();
         let read = |response: ListOffsetsResponse| {
             let mut answers = Answers::new();
             for topic in response.topics {
@@ -92,7 +94,10 @@ impl Admin {
                         timestamp: Some(partition.timestamp).filter(|ms| 0 <= *ms).map(WallMs),
                         epoch: LeaderEpoch::new(partition.leader_epoch),
                     };
-                    let done = ClientError::check(|| tp.to_string(), partition.error_code, None).map(|()| listed);
+                    // Every log has a start and an end: taken for 0, none would make it look empty.
+                    let is_missing = partition.error_code == 0 && listed.offset.is_none() && edges.contains(&tp);
+                    let code = if is_missing { ErrorCode::OffsetNotAvailable.code() } else { partition.error_code };
+                    let done = ClientError::check(|| tp.to_string(), code, None).map(|()| listed);
                     answers.push((tp, done));
                 }
             }

@@ -129,6 +129,11 @@ impl Fetched {
         (self.records.is_empty() && self.from < self.next).then_some(self.from..self.next)
     }
 
+    /// The offsets that may come again: the log was cut, or ends before the place to read from and `auto.offset.reset` has chosen an earlier one.
+    pub fn rewound(&self) -> Option<Range<Offset>> {
+        (self.next < self.from).then_some(self.next..self.from)
+    }
+
     /// Where the partition stood.
     pub fn marks(&self) -> &Marks {
         &self.marks

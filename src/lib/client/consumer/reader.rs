@@ -496,6 +496,11 @@ impl Reader {
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(end.min(asked.ask.offset));
         reading.last_epoch = None;
+        if end < asked.ask.offset {
+            state.queue(asked.token, Fetched::jump(tp.clone(), asked.ask.offset, end));
+            drop(state);
+            self.board.arrived.notify_one();
+        }
     }
 }
 

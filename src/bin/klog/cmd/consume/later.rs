@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::client::{Client, ClientError, Cluster, OffsetSpec, Position, TopicInfo, Topics};
+use klog::client::{Client, ClientError, Cluster, ErrorCode, OffsetSpec, Position, TopicInfo, Topics};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use regex::Regex;
 use tokio::task::JoinHandle;
@@ -174,20 +174,24 @@ impl Reading<'_> {
         self.silence.look_at = Instant::now() + TOLD_AFTER;
         let silent = plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
         let still = self.silence.still(silent);
-        silences(&self.consumer.client().cluster(), still.iter()).iter().for_each(|line| self.talk.warn(line));
+        silences(&self.consumer.client().cluster(), still.iter().map(|tp| (tp, self.consumer.refusal(tp))))
+            .iter()
+            .for_each(|line| self.talk.warn(line));
     }
 }
 
 /// What is said of partitions that wait for their leaders: a line for each of these.
-fn silences<'a>(cluster: &Cluster, silent: impl Iterator<Item = &'a TopicPartition>) -> Vec<String> {
-    let mut by_leader: BTreeMap<Option<BrokerId>, Vec<String>> = BTreeMap::new();
-    for tp in silent {
-        by_leader.entry(cluster.partition(tp).and_then(|partition| partition.leader)).or_default().push(tp.to_string());
+fn silences<'a>(cluster: &Cluster, silent: impl Iterator<Item = (&'a TopicPartition, Option<ErrorCode>)>) -> Vec<String> {
+    let mut by_leader: BTreeMap<(Option<BrokerId>, String), Vec<String>> = BTreeMap::new();
+    for (tp, refusal) in silent {
+        let leader = cluster.partition(tp).and_then(|partition| partition.leader);
+        let why = refusal.filter(|_| leader.is_some()).map(|code| format!(" ({})", code.name())).unwrap_or_default();
+        by_leader.entry((leader, why)).or_default().push(tp.to_string());
     }
-    let line = |(leader, tps): (Option<BrokerId>, Vec<String>)| {
+    let line = |((leader, why), tps): ((Option<BrokerId>, String), Vec<String>)| {
         let (tps, broker) = (tps.join(", "), leader.and_then(|leader| cluster.brokers.get(&leader)));
         match broker {
-            Some(broker) => format!("broker {} at {} gives nothing: records of {tps} come when it does", broker.id, broker.address),
+            Some(broker) => format!("broker {} at {} gives nothing{why}: records of {tps} come when it does", broker.id, broker.address),
             None => format!("no leader at the moment: records of {tps} come when there is one"),
         }
     };
@@ -237,6 +241,8 @@ mod tests {
             "no leader at the moment: records of t-2 come when there is one",
             "broker 7 at h:1 gives nothing: records of t-0, t-1 come when it does",
         ];
-        assert_eq!(silences(&cluster, tps.iter()), told);
+        assert_eq!(silences(&cluster, tps.iter().map(|tp| (tp, None))), told);
+        let refused = silences(&cluster, [(&tps[0], Some(ErrorCode::KafkaStorageError))].into_iter());
+        assert_eq!(refused, ["broker 7 at h:1 gives nothing (KAFKA_STORAGE_ERROR): records of t-0 come when it does"]);
     }
 }

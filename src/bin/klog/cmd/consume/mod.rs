@@ -337,9 +337,7 @@ impl Reading<'_> {
                 self.consumer.pause(fetched.tp());
                 return Ok(false);
             }
-            if let Some(skipped) = fetched.skipped() {
-                place::tell_skipped(self.talk, fetched.tp(), skipped, plan.end(fetched.tp()));
-            }
+            place::tell_jump(self.talk, fetched, plan.end(fetched.tp()));
         }
         match event {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),

@@ -239,9 +239,10 @@ impl<'a> Relay<'a> {
         let tp = fetched.tp();
         let end = self.end(tp);
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        if let Some(skipped) = fetched.skipped() {
-            place::tell_skipped(self.talk, tp, skipped, end);
+        if let Some(rewound) = fetched.rewound().filter(|_| self.positions.is_some()) {
+            return Err(source_cut(tp, rewound.end).into());
         }
+        place::tell_jump(self.talk, fetched, end);
         let mut bytes = 0;
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
@@ -376,6 +377,12 @@ pub fn id_of(session: &Session, topic: &TopicName) -> Option<TopicId> {
 /// What a run fails with that has lost its target.
 pub fn target_remade(topic: &TopicName) -> Failure {
     Failure::failed("topic_remade", format!("the target '{topic}' was deleted and made again meanwhile: it lacks what came before"))
+}
+
+/// What a run in transactions fails with that would have to read again what is copied.
+pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
+    let message = format!("{tp} is copied up to offset {copied_to}, and its leader has less: to go on would copy records twice");
+    Failure::failed("source_cut", message).hint("try again; if the source has lost records, a copy into a new topic has what is left")
 }
 
 fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), Failure> {

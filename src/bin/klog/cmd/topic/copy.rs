@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, id_of, target_note, target_remade};
+use crate::cmd::relay::{Pumped, Relay, Route, id_of, source_cut, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -95,13 +95,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(error.into());
     }
     for (tp, committed) in &before {
-        ends.of(tp).into_iter().for_each(|(start, _)| place::tell_skipped(talk, tp, committed.offset..start, None));
+        let Some((start, end)) = ends.of(tp) else { continue };
+        // It is no topic that was made anew: brokers delete positions with their topic.
+        if end < committed.offset {
+            return Err(source_cut(tp, committed.offset).into());
+        }
+        place::tell_skipped(talk, tp, committed.offset..start, None);
     }
-    // A position beyond the end is one of a topic that was made anew.
-    let begin = |tp: &TopicPartition, start: Offset, end: Offset| {
-        before.get(tp).map(|committed| committed.offset).filter(|at| *at <= end).map_or(start, |at| at.max(start))
-    };
-    let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start, end), end));
+    let begin = |tp: &TopicPartition, start: Offset| before.get(tp).map_or(start, |committed| committed.offset.max(start));
+    let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start), end));
     let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
     let place = |tp: &TopicPartition| range(tp).map(|(start, end)| (tp.clone(), Position::At(start), Some(end)));
     // Partitions with nothing to copy matter only for their positions.
