@@ -7,19 +7,19 @@ mod ends;
 mod handed;
 mod held;
 mod later;
+mod member;
 mod options;
 mod printer;
+mod records;
 mod tail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics};
 use klog::types::{Offset, TopicName, TopicPartition};
-use regex::Regex;
 
 use crate::cmd::place;
 use crate::cmd::topic::{now_ms, patterns};
@@ -32,7 +32,7 @@ use crate::text::offsets::{Edge, Range};
 use commits::Commits;
 use ends::Plan;
 use handed::Handed;
-use held::{Held, Item, Merge};
+use held::Merge;
 use later::{Later, Silence, Wanted};
 use options::Options;
 use printer::Printer;
@@ -42,8 +42,6 @@ use tail::Windows;
 const DEFAULTS: &[(&str, &str)] = &[("enable.auto.commit", "true"), ("auto.commit.interval.ms", "1000"), ("metadata.max.age.ms", "5000")];
 /// How long one wait for records lasts.
 const POLL: Duration = Duration::from_millis(200);
-/// How long a member that ends waits until its group takes commits again.
-const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
 /// When a person begins to wonder why nothing comes.
 const TOLD_AFTER: Duration = Duration::from_secs(5);
 /// How long a group may take to let a member in: until the session of one that died is over (45 s), and a little.
@@ -299,12 +297,6 @@ impl Reading<'_> {
         Ok(self.outcome())
     }
 
-    /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end.
-    fn kept_out(&self, plan: &Plan) -> Option<ClientError> {
-        let (lasts, error) = self.consumer.group_trouble().filter(|_| plan.has_end())?;
-        (self.consumer.client().config().api_timeout <= lasts).then_some(error)
-    }
-
     /// Whether more follows of what a partition had when it was first heard of: what a filter looks for may lie there, however long that takes.
     fn is_backlog(&mut self, fetched: &Fetched) -> bool {
         fetched.end().is_some_and(|end| fetched.next_offset() < *self.first_ends.entry(fetched.tp().clone()).or_insert(end))
@@ -365,177 +357,6 @@ impl Reading<'_> {
         Ok(false)
     }
 
-    /// Nothing came: at once, or, where that was so before, for a while. What can be written is.
-    fn idle(&mut self, count: Option<u64>, plan: &mut Plan, for_long: bool) -> anyhow::Result<bool> {
-        let mut full = false;
-        if for_long {
-            // Records up to the end may have been deleted since it was pinned: then none will ever show that it is reached.
-            let reached: Vec<_> = plan.open().iter().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect();
-            let known = if self.in_group && self.merge.is_none() { self.out.positions() } else { BTreeMap::new() };
-            for (tp, next) in reached {
-                // The place to read from may have moved without a record: the group has to know, for the next member would move elsewhere.
-                if known.get(&tp).is_some_and(|known| *known < next) {
-                    let index = self.out.index(&tp);
-                    self.out.passed(index, next);
-                }
-                plan.reached(&tp, next);
-            }
-            full = self.emit(count, plan, false)?;
-        }
-        self.out.flush()?;
-        Ok(full)
-    }
-
-    async fn subscribe(&mut self, options: &Options, topics: &[TopicName]) -> anyhow::Result<()> {
-        if !options.regex {
-            return Ok(self.consumer.subscribe(topics).await?);
-        }
-        let each: Vec<String> = options.topics.iter().map(|text| format!("(?:{text})")).collect();
-        Ok(self.consumer.subscribe_pattern(Regex::new(&each.join("|"))?).await?)
-    }
-
-    /// Prints what is before the end of the range. Gives whether the count is full.
-    fn print(&mut self, fetched: &Fetched, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
-        let tp = fetched.tp();
-        let end = plan.end(tp);
-        let index = self.out.index(tp);
-        let Reading { printer, out, .. } = self;
-        let flow = fetched.for_each(|record| {
-            if end.is_some_and(|end| end <= record.offset) {
-                return ControlFlow::Break(Ok(false));
-            }
-            if printer.print(out.buffer(), fetched, record) {
-                if let Err(error) = out.ended(index, record.offset.next()) {
-                    return ControlFlow::Break(Err(error));
-                }
-                if count.is_some_and(|count| count <= printer.printed) {
-                    return ControlFlow::Break(Ok(true));
-                }
-            }
-            ControlFlow::Continue(())
-        })?;
-        let full = match flow {
-            ControlFlow::Break(outcome) => outcome?,
-            ControlFlow::Continue(()) => false,
-        };
-        if !full {
-            // Markers, and records that do not show or were left out, count as read too.
-            self.out.passed(index, read_up_to(fetched, end));
-        }
-        if plan.reached(tp, fetched.next_offset()) {
-            self.consumer.pause(tp);
-        }
-        Ok(full)
-    }
-
-    /// Keeps what is before the end of the range until its turn comes.
-    fn hold(&mut self, fetched: &Fetched, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
-        let tp = fetched.tp();
-        let end = plan.end(tp);
-        let Reading { printer, merge: Some(merge), in_group, .. } = self else { return Ok(false) };
-        merge.heard(tp);
-        let _ = fetched.for_each(|record| {
-            if end.is_some_and(|end| end <= record.offset) {
-                return ControlFlow::Break(());
-            }
-            if printer.keeps(fetched, record) {
-                merge.push(tp, Item::Record(Held::of(fetched, record)));
-            }
-            ControlFlow::Continue(())
-        })?;
-        if *in_group {
-            merge.push(tp, Item::Passed(read_up_to(fetched, end)));
-        }
-        if plan.reached(tp, fetched.next_offset()) {
-            self.consumer.pause(tp);
-        }
-        self.emit(count, plan, false)
-    }
-
-    /// Prints held records whose turn it is; `all`: every one. Up to an end, all partitions are waited for. Gives whether the count is full.
-    fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
-        let Reading { printer, merge: Some(merge), out, .. } = self else { return Ok(false) };
-        let wait_max = if all { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL) };
-        // Silence says that a partition has nothing older only once all that it had was read.
-        let behind: Vec<_> = plan.open().iter().filter(|tp| !all && !plan.has_end() && self.consumer.is_behind(tp)).collect();
-        while !merge.misses(&behind)
-            && let Some((tp, item)) = merge.next(plan.open(), wait_max)
-        {
-            let index = out.index(&tp);
-            match item {
-                Item::Passed(next) => out.passed(index, next),
-                Item::Record(held) => {
-                    held.see(&tp, |row| printer.print_row(out.buffer(), row));
-                    out.ended(index, held.offset.next())?;
-                    if count.is_some_and(|count| count <= printer.printed) {
-                        return Ok(true);
-                    }
-                }
-            }
-        }
-        for (tp, is_full) in merge.turned() {
-            // One that came to its end stays paused.
-            if is_full {
-                self.consumer.pause(&tp)
-            } else if plan.open().contains(&tp) {
-                self.consumer.resume(&tp)
-            }
-        }
-        Ok(false)
-    }
-
-    /// In a group: where nothing was committed, reading begins as `-o` says.
-    async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, stop: &mut Stop) -> anyhow::Result<()> {
-        let tps: Vec<TopicPartition> = partitions.iter().cloned().collect();
-        let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
-        let committed = loop {
-            let asked = tokio::select! {
-                asked = self.consumer.committed(&tps) => asked,
-                () = stop.wait() => return Ok(()),
-            };
-            match asked {
-                Err(error) if error.is_retriable() && !plan.has_end() => self.talk.explain(format!("positions are not known yet: {error}")),
-                asked => break asked?,
-            }
-        };
-        for tp in &tps {
-            let position = match committed.get(tp) {
-                Some(committed) => {
-                    if let Some(group) = unheeded.take() {
-                        let how = format!("klog group reset {group} --to WHERE moves it");
-                        self.talk.note(format!("group {group} goes on where it was, -o counts where it committed nothing: {how}"));
-                    }
-                    self.commits.learn(tp, committed.offset);
-                    Position::At(committed.offset)
-                }
-                None => plan.position(tp),
-            };
-            // The group may have taken it away again; the next event says so.
-            if self.consumer.seek(tp, position).is_err() {
-                continue;
-            }
-            if plan.assigned(tp, position) {
-                self.consumer.pause(tp);
-            }
-        }
-        self.ours.extend(tps.iter().cloned());
-        plan.joined();
-        self.talk.explain(format!("assigned {}", tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")));
-        Ok(())
-    }
-
-    /// `awaits_assignment`: one will follow, and only that says whether something is left to read.
-    fn lose(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, awaits_assignment: bool) {
-        if awaits_assignment {
-            plan.left();
-        }
-        for tp in partitions {
-            self.ours.remove(tp);
-            self.forget(tp);
-            plan.lost(tp);
-        }
-    }
-
     /// Whatever is known of positions in a partition counts no more.
     fn forget(&mut self, tp: &TopicPartition) {
         self.first_ends.remove(tp);
@@ -594,33 +415,6 @@ impl Reading<'_> {
         Err(Failure::failed("timeout", message).into())
     }
 
-    /// What may be committed: where reading began, and what was handed over since.
-    fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
-        for tp in &self.ours {
-            if let Some(at) = self.consumer.position(tp) {
-                self.out.began(tp, at);
-            }
-        }
-        self.out.positions()
-    }
-
-    /// The last commit: a group that takes none for now is waited for.
-    async fn commit_last(&mut self) -> anyhow::Result<()> {
-        let until = Instant::now() + LAST_COMMIT_MAX;
-        let positions = self.positions();
-        while let Some(error) = self.commits.settle(&self.consumer, positions.clone()).await? {
-            if until < Instant::now() {
-                let failure = exit::of_client(&error, format!("what was printed last is not committed, and will come again: {error}"));
-                return Err(Failure { code: "not_committed", ..failure }.into());
-            }
-            tokio::time::sleep(POLL).await;
-        }
-        if 0 < self.printer.printed && self.commits.lacks(&positions) {
-            self.talk.warn("the last commit was not taken, for we are out of the group or the topic is gone: records may come again");
-        }
-        Ok(())
-    }
-
     /// However it ended: what can still be written is, what was handed over is committed, and the group is left.
     async fn end(mut self, ended: anyhow::Result<Ended>, options: &Options) -> anyhow::Result<Ended> {
         let flushed = self.out.flush().map_err(anyhow::Error::from);
@@ -640,13 +434,6 @@ impl Reading<'_> {
             }
         }
     }
-}
-
-/// How far a fetch counts as read: not beyond the end, nor back to one that lies before it.
-fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
-    let next = fetched.next_offset();
-    // Where the log was cut, `next` lies before where it began.
-    end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
 }
 
 /// Where reading begins unless `-o` says it: as `auto.offset.reset` does.

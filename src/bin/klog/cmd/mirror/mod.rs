@@ -4,6 +4,9 @@
 //! offsets in the commit's metadata. A run that ends early or is killed goes on from the last commit, so a record may come twice, and
 //! none is left out.
 
+mod groups;
+mod topics;
+
 use std::cell::RefCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,17 +14,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{
-    AlterConfig, AlterOp, ClientError, Cluster, CommittedOffset, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, Position,
-    TopicInfo, Topics,
-};
+use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
 use super::relay::{Pumped, Relay, Route, id_of, target_remade};
-use super::topic::copy::{like, own_settings};
 use super::topic::{number, patterns, text, texts};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
@@ -33,8 +32,6 @@ use crate::signals::Stop;
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
 /// A broker takes 4096 bytes of metadata unless it was told otherwise (`offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4000;
-/// How many topics are looked at each time for settings that were changed: each is asked for alone.
-const SETTINGS_AT_ONCE: usize = 20;
 /// Otherwise brokers forget after a week what a group without members committed (`offsets.retention.minutes`), and the next run would copy
 /// everything again.
 const NOTES_KEPT_FOR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
@@ -117,11 +114,6 @@ fn deleted(topic: &TopicName) -> Failure {
     Failure::failed("unknown_topic", format!("topic '{topic}' was deleted in the source meanwhile"))
 }
 
-fn too_old(group: &str, tp: &TopicPartition, at: Offset) -> Failure {
-    let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
-    Failure::failed("position_unknown", message).hint(format!("let it catch up in the source, or klog group reset {group} in the target"))
-}
-
 struct Mirror {
     from: Session,
     to: Session,
@@ -178,33 +170,6 @@ impl Mirror {
         report.finish()
     }
 
-    /// Gives the topics that the target has then. One that it does not take is told, and the others are mirrored.
-    fn make_all(&self, topics: Vec<TopicInfo>, target: &Cluster) -> anyhow::Result<Vec<TopicInfo>> {
-        let mut made = Vec::new();
-        for topic in topics {
-            let like = match like(&self.from, &topic) {
-                Err(error) if error.downcast_ref().is_some_and(is_gone) => {
-                    self.lose(&topic.name)?;
-                    continue;
-                }
-                like => like,
-            };
-            let outcome = like.and_then(|like| {
-                let settings = like.configs.clone();
-                self.make(&topic, like, target.topics.get(&topic.name)).map(|()| settings)
-            });
-            match outcome.with_context(|| format!("topic '{}' in the target", topic.name)) {
-                Ok(settings) => {
-                    self.forget_settings(|name| *name == topic.name);
-                    self.settings.borrow_mut().push_back((topic.name.clone(), settings));
-                    made.push(topic);
-                }
-                Err(error) => self.refuse(&topic.name, error)?,
-            }
-        }
-        Ok(made)
-    }
-
     /// One topic is not mirrored, or not as it should be. Fails where it is not about this topic.
     fn refuse(&self, topic: &TopicName, error: anyhow::Error) -> anyhow::Result<()> {
         if error.downcast_ref().is_some_and(ClientError::is_retriable) {
@@ -231,76 +196,6 @@ impl Mirror {
             return Ok(());
         }
         self.refuse(topic, deleted(topic).into())
-    }
-
-    /// The topic in the target has the partitions and the settings of the source's.
-    fn make(&self, topic: &TopicInfo, like: NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
-        let admin = self.to.client.admin();
-        let Some(there) = there else {
-            // How many replicas there can be is the target's affair.
-            let new = [NewTopic { replicas: self.replicas, ..like }];
-            let create = |validate_only| -> anyhow::Result<()> {
-                for (_, outcome) in self.to.wait(admin.create_topics(&new, validate_only))? {
-                    outcome?;
-                }
-                Ok(())
-            };
-            // A topic that we may not see looks like one that is gone, but cannot be made: what is noted of it stays true.
-            create(true)?;
-            // What earlier runs noted was true of a topic that the target does not have any more. It goes first: a run that ends between
-            // both would leave the next one with a topic that lacks those records for good.
-            let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            self.commit(&topic.partitions.iter().map(|partition| (tp(partition), (Offset::ZERO, Trail::default()))).collect())?;
-            match create(false) {
-                // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
-                Err(error) if error.downcast_ref().and_then(ClientError::code) == Some(ErrorCode::TopicAlreadyExists) => {}
-                made => made?,
-            }
-            self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
-            return Ok(());
-        };
-        if there.partitions.len() < topic.partitions.len() {
-            self.to.wait(admin.create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false))?;
-            self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
-        }
-        self.change(&topic.name, &Settings::new(), &like.configs)
-    }
-
-    /// Does in the target what was done in the source. What the target alone has stays: somebody may have meant it.
-    fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> anyhow::Result<()> {
-        let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
-        let set = set.map(|(name, value)| AlterConfig { name: name.clone(), op: AlterOp::Set(value.clone()) });
-        let unset = before.keys().filter(|name| !now.contains_key(*name));
-        let unset = unset.map(|name| AlterConfig { name: name.clone(), op: AlterOp::Delete });
-        let changes: Vec<AlterConfig> = set.chain(unset).collect();
-        if !changes.is_empty() {
-            self.to.wait(self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false))?;
-        }
-        Ok(())
-    }
-
-    /// Takes over what was set, and taken back, since topics were looked at last.
-    fn change_settings(&self) -> anyhow::Result<()> {
-        let mut looked_at = self.settings.borrow_mut();
-        for _ in 0..looked_at.len().min(SETTINGS_AT_ONCE) {
-            let Some((topic, before)) = looked_at.pop_front() else { break };
-            let changed = own_settings(&self.from, &topic).and_then(|now| self.change(&topic, &before, &now).map(|()| now));
-            match changed {
-                Ok(now) => looked_at.push_back((topic, now)),
-                // Whoever reads it hears that it is gone, where it is.
-                Err(error) if error.downcast_ref().is_some_and(is_gone) => looked_at.push_back((topic, before)),
-                Err(error) => {
-                    // It is tried again: somebody may give us the right to it.
-                    looked_at.push_back((topic.clone(), before));
-                    self.refuse(&topic, error.context(format!("settings of topic '{topic}'")))?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn forget_settings(&self, of: impl Fn(&TopicName) -> bool) {
-        self.settings.borrow_mut().retain(|(topic, _)| !of(topic));
     }
 
     /// Where to go on in these topics, but for the partitions that are read already.
@@ -519,65 +414,5 @@ impl Mirror {
             }
         }
         Ok(gone)
-    }
-
-    /// Groups of the source stand in the target where they stand in the source. Those that were moved are added to `moved`. A broker that
-    /// does not answer is a failure, after all was done that can be without it.
-    fn move_groups(&self, settled: &Settled, moved: &mut BTreeSet<String>) -> anyhow::Result<()> {
-        if self.groups.is_empty() || settled.is_empty() {
-            return Ok(());
-        }
-        let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
-        let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
-        let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
-        let all: BTreeSet<String> = listed.into_iter().map(|listing| listing.group).collect();
-        let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
-        let fits = |group: &&String| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
-        let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
-        let mut ends = Ends::read(&self.to, &tps)?;
-        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
-        for group in all.iter().filter(fits) {
-            let committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
-            if committed.is_empty() {
-                continue;
-            }
-            let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
-            let mut offsets = Vec::new();
-            for (tp, committed) in committed {
-                if let Some(error) = unknown.remove(&tp) {
-                    whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
-                }
-                let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
-                // What it has read there already would come to it again. A position that no record can have is not one of its own.
-                let there = there.get(&tp).filter(|there| there.offset <= end);
-                let is_behind = |offset| there.is_some_and(|there| offset < there.offset);
-                let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
-                // What the group has read and we have not mirrored yet is for the next time.
-                match trail.translate(committed.offset.min(*at), end) {
-                    Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
-                    Some(offset) if is_there(offset) => {}
-                    Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
-                    None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
-                    None => self.miss(Missing::Group(group.clone()), too_old(group, &tp, committed.offset)),
-                }
-            }
-            if offsets.is_empty() {
-                continue;
-            }
-            let outcomes = self.to.wait(ours.commit_group_offsets(group, &offsets, None))?;
-            let is_active = |error: &ClientError| error.code() == Some(ErrorCode::UnknownMemberId);
-            if outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(is_active)) {
-                // It runs in the target already, and knows better.
-                if self.active.borrow_mut().insert(group.clone()) {
-                    self.talk.warn(format!("group {group} has members in the target and is left alone"));
-                }
-                continue;
-            }
-            for (tp, outcome) in outcomes {
-                outcome.with_context(|| format!("group {group}, {tp}"))?;
-            }
-            moved.insert(group.clone());
-        }
-        whole
     }
 }

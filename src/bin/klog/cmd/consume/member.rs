@@ -1,0 +1,112 @@
+//! Reading as a member of a group: what it gives and takes away, and how far it is told that we are. Must never know what a record holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use klog::client::{ClientError, Position};
+use klog::types::{Offset, TopicName, TopicPartition};
+use regex::Regex;
+
+use super::ends::Plan;
+use super::options::Options;
+use super::{POLL, Reading};
+use crate::exit::{self, Failure};
+use crate::signals::Stop;
+
+/// How long a member that ends waits until its group takes commits again.
+const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
+
+impl Reading<'_> {
+    pub(super) async fn subscribe(&mut self, options: &Options, topics: &[TopicName]) -> anyhow::Result<()> {
+        if !options.regex {
+            return Ok(self.consumer.subscribe(topics).await?);
+        }
+        let each: Vec<String> = options.topics.iter().map(|text| format!("(?:{text})")).collect();
+        Ok(self.consumer.subscribe_pattern(Regex::new(&each.join("|"))?).await?)
+    }
+
+    /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end.
+    pub(super) fn kept_out(&self, plan: &Plan) -> Option<ClientError> {
+        let (lasts, error) = self.consumer.group_trouble().filter(|_| plan.has_end())?;
+        (self.consumer.client().config().api_timeout <= lasts).then_some(error)
+    }
+
+    /// In a group: where nothing was committed, reading begins as `-o` says.
+    pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, stop: &mut Stop) -> anyhow::Result<()> {
+        let tps: Vec<TopicPartition> = partitions.iter().cloned().collect();
+        let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
+        let committed = loop {
+            let asked = tokio::select! {
+                asked = self.consumer.committed(&tps) => asked,
+                () = stop.wait() => return Ok(()),
+            };
+            match asked {
+                Err(error) if error.is_retriable() && !plan.has_end() => self.talk.explain(format!("positions are not known yet: {error}")),
+                asked => break asked?,
+            }
+        };
+        for tp in &tps {
+            let position = match committed.get(tp) {
+                Some(committed) => {
+                    if let Some(group) = unheeded.take() {
+                        let how = format!("klog group reset {group} --to WHERE moves it");
+                        self.talk.note(format!("group {group} goes on where it was, -o counts where it committed nothing: {how}"));
+                    }
+                    self.commits.learn(tp, committed.offset);
+                    Position::At(committed.offset)
+                }
+                None => plan.position(tp),
+            };
+            // The group may have taken it away again; the next event says so.
+            if self.consumer.seek(tp, position).is_err() {
+                continue;
+            }
+            if plan.assigned(tp, position) {
+                self.consumer.pause(tp);
+            }
+        }
+        self.ours.extend(tps.iter().cloned());
+        plan.joined();
+        self.talk.explain(format!("assigned {}", tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")));
+        Ok(())
+    }
+
+    /// `awaits_assignment`: one will follow, and only that says whether something is left to read.
+    pub(super) fn lose(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, awaits_assignment: bool) {
+        if awaits_assignment {
+            plan.left();
+        }
+        for tp in partitions {
+            self.ours.remove(tp);
+            self.forget(tp);
+            plan.lost(tp);
+        }
+    }
+
+    /// What may be committed: where reading began, and what was handed over since.
+    pub(super) fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
+        for tp in &self.ours {
+            if let Some(at) = self.consumer.position(tp) {
+                self.out.began(tp, at);
+            }
+        }
+        self.out.positions()
+    }
+
+    /// The last commit: a group that takes none for now is waited for.
+    pub(super) async fn commit_last(&mut self) -> anyhow::Result<()> {
+        let until = Instant::now() + LAST_COMMIT_MAX;
+        let positions = self.positions();
+        while let Some(error) = self.commits.settle(&self.consumer, positions.clone()).await? {
+            if until < Instant::now() {
+                let failure = exit::of_client(&error, format!("what was printed last is not committed, and will come again: {error}"));
+                return Err(Failure { code: "not_committed", ..failure }.into());
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        if 0 < self.printer.printed && self.commits.lacks(&positions) {
+            self.talk.warn("the last commit was not taken, for we are out of the group or the topic is gone: records may come again");
+        }
+        Ok(())
+    }
+}

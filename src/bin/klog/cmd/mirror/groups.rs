@@ -1,0 +1,78 @@
+//! Where groups stand in the target: at the records at which they stand in the source. Must never know how those came there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use klog::client::{ClientError, CommittedOffset, ErrorCode};
+use klog::types::{Offset, TopicPartition};
+
+use super::{GROUP, Mirror, Missing, Settled};
+use crate::cmd::place::Ends;
+use crate::exit::Failure;
+
+impl Mirror {
+    /// Groups of the source stand in the target where they stand in the source. Those that were moved are added to `moved`. A broker that
+    /// does not answer is a failure, after all was done that can be without it.
+    pub(super) fn move_groups(&self, settled: &Settled, moved: &mut BTreeSet<String>) -> anyhow::Result<()> {
+        if self.groups.is_empty() || settled.is_empty() {
+            return Ok(());
+        }
+        let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
+        let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
+        let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
+        let all: BTreeSet<String> = listed.into_iter().map(|listing| listing.group).collect();
+        let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
+        let fits = |group: &&String| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
+        let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
+        let mut ends = Ends::read(&self.to, &tps)?;
+        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
+        for group in all.iter().filter(fits) {
+            let committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
+            if committed.is_empty() {
+                continue;
+            }
+            let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
+            let mut offsets = Vec::new();
+            for (tp, committed) in committed {
+                if let Some(error) = unknown.remove(&tp) {
+                    whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
+                }
+                let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
+                // What it has read there already would come to it again. A position that no record can have is not one of its own.
+                let there = there.get(&tp).filter(|there| there.offset <= end);
+                let is_behind = |offset| there.is_some_and(|there| offset < there.offset);
+                let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
+                // What the group has read and we have not mirrored yet is for the next time.
+                match trail.translate(committed.offset.min(*at), end) {
+                    Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
+                    Some(offset) if is_there(offset) => {}
+                    Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
+                    None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
+                    None => self.miss(Missing::Group(group.clone()), too_old(group, &tp, committed.offset)),
+                }
+            }
+            if offsets.is_empty() {
+                continue;
+            }
+            let outcomes = self.to.wait(ours.commit_group_offsets(group, &offsets, None))?;
+            let is_active = |error: &ClientError| error.code() == Some(ErrorCode::UnknownMemberId);
+            if outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(is_active)) {
+                // It runs in the target already, and knows better.
+                if self.active.borrow_mut().insert(group.clone()) {
+                    self.talk.warn(format!("group {group} has members in the target and is left alone"));
+                }
+                continue;
+            }
+            for (tp, outcome) in outcomes {
+                outcome.with_context(|| format!("group {group}, {tp}"))?;
+            }
+            moved.insert(group.clone());
+        }
+        whole
+    }
+}
+
+fn too_old(group: &str, tp: &TopicPartition, at: Offset) -> Failure {
+    let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
+    Failure::failed("position_unknown", message).hint(format!("let it catch up in the source, or klog group reset {group} in the target"))
+}
