@@ -112,7 +112,7 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
     ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     ok(&watched.node, &["produce", "t"], lines(4..=6).as_bytes());
-    let twice = "t-0 is copied up to offset 3, and its leader has less";
+    let twice = "t-0 is copied up to offset 3, and less can be read";
     for (words, code, says) in [("consume t -o 3 -e", 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 1, twice)] {
         watched.changes(|asked: &mut FetchRequest| asked.topics[0].partitions[0].fetch_offset = 99);
         let ended = through(&watched, words, b"");

@@ -8,7 +8,7 @@ use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::codec::Records;
 use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
 
-use crate::cli_records::ok;
+use crate::cli_records::{lines, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
@@ -66,4 +66,17 @@ fn a_transaction_may_begin_with_a_large_batch() {
     let line = [&vec![b'x'; 500_000][..], b"\n"].concat();
     ok(&node, &["produce", "t", "--txn", "one"], &line);
     assert!(ok(&node, &["consume", "t", "-e", "-X", "isolation.level=read_committed"], b"") == line);
+}
+
+#[test]
+fn time_on_another_thread_counts_for_the_quota() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "1", "-c", "compression.type=zstd", "-c", "compression.zstd.level=22"], b"");
+    // Some 20 ms over all windows; packing these takes ten times as long.
+    ok(&node, &["quota", "set", "--user-defaults", "request_percentage=0.2"], b"");
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(1_700_000_000_000, None, Some(lines(1..=140_000).as_bytes()), &[]).unwrap();
+    let answer = Raw::connect(node.address()).unwrap().call(9, &produce(1, &[&builder.finish().into()]));
+    assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
+    assert!(0 < answer.throttle_time_ms);
 }

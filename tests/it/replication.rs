@@ -208,12 +208,14 @@ async fn a_record_that_one_follower_lacks_is_shown_to_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_waits_for_replicas_holds_back_no_write_behind_it() {
     let nodes = Nodes::start(3, &PATIENT).await;
-    create(&nodes, TOPIC, &[("min.insync.replicas", "2")]).await;
+    create(&nodes, TOPIC, &[("min.insync.replicas", "2"), ("compression.type", "zstd")]).await;
     let leading = leader(&nodes, TOPIC).unwrap();
     let cut_off = bystander(&nodes, leading).await;
     block(&nodes, cut_off, &[leading]);
     let mut client = Raw::connect(&nodes.server(leading).address().to_string()).unwrap();
-    let sent: Vec<i32> = [(-1, "a"), (-1, "b"), (1, "c"), (0, "d"), (-1, "e")]
+    // That is packed on another thread.
+    let large = "x".repeat(100_000);
+    let sent: Vec<i32> = [(-1, large.as_str()), (-1, "b"), (1, &large), (0, "d"), (-1, "e")]
         .into_iter()
         .map(|(acks, value)| (acks, client.send(9, &write(TOPIC, acks, 30_000, &[value.into()])).unwrap()))
         .filter_map(|(acks, id)| (acks != 0).then_some(id))

@@ -336,49 +336,70 @@ impl Connection {
         if !self.waiting.is_empty() {
             return self.answer_later(frame).await;
         }
-        match dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.turn)? {
-            Begun::Done => self.end_turn().await,
-            Begun::InWork(mut work) => {
-                let answers = match poll_once(&mut work).await {
-                    Some(answers) => answers?,
-                    None => {
-                        self.flush().await?;
-                        self.presence.wait_for(self.line.socket(), work).await??
-                    }
-                };
-                self.outbox.append(answers);
-                Ok(())
+        let mut begun = dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.turn)?;
+        loop {
+            match begun {
+                Begun::Done => return self.end_turn().await,
+                Begun::InWork(mut work) => {
+                    let answers = match poll_once(&mut work).await {
+                        Some(answers) => answers?,
+                        None => {
+                            self.flush().await?;
+                            self.presence.wait_for(self.line.socket(), work).await??
+                        }
+                    };
+                    self.outbox.append(answers);
+                    return Ok(());
+                }
+                Begun::Waits(work) => return self.wait_in_turn(work).await,
+                Begun::Computes(work) => {
+                    self.let_go().await?;
+                    begun = work.await(self.outbox.answers(), &mut self.turn)?;
+                }
             }
-            Begun::Waits(work) => self.wait_in_turn(work).await,
         }
     }
 
     /// Serves one request while the answers to others wait.
     async fn answer_later(&mut self, frame: Bytes) -> Result<(), End> {
         let mut answers = Answers::default();
-        match dispatch::begin(&mut self.cx, frame, &mut answers, &mut self.turn) {
-            Ok(Begun::Done) => {
-                if answers.is_empty() {
-                    self.outbox.answers().throttle(answers.throttle_ms());
-                } else {
-                    self.waiting.push_back(Place::Ready(answers));
-                    self.unasked += usize::from(0 < self.unasked);
+        let mut begun = dispatch::begin(&mut self.cx, frame, &mut answers, &mut self.turn);
+        loop {
+            match begun {
+                Ok(Begun::Done) => {
+                    if answers.is_empty() {
+                        self.outbox.answers().throttle(answers.throttle_ms());
+                    } else {
+                        self.waiting.push_back(Place::Ready(answers));
+                        self.unasked += usize::from(0 < self.unasked);
+                    }
+                    return self.end_turn().await;
                 }
-                self.end_turn().await
-            }
-            Ok(Begun::Waits(work)) => self.wait_in_turn(work).await,
-            Ok(Begun::InWork(work)) => {
-                // It has not done what it is to do: those behind it must not overtake it.
-                self.turn.more = false;
-                self.wait_in_turn(work).await?;
-                self.answer_all_but(0).await
-            }
-            Err(close) => {
-                // What was asked before the bad request is still answered.
-                self.answer_all_but(0).await?;
-                Err(close.into())
+                Ok(Begun::Waits(work)) => return self.wait_in_turn(work).await,
+                Ok(Begun::InWork(work)) => {
+                    // It has not done what it is to do: those behind it must not overtake it.
+                    self.turn.more = false;
+                    self.wait_in_turn(work).await?;
+                    return self.answer_all_but(0).await;
+                }
+                Ok(Begun::Computes(work)) => {
+                    self.let_go().await?;
+                    begun = work.await(&mut answers, &mut self.turn);
+                }
+                Err(close) => {
+                    // What was asked before the bad request is still answered.
+                    self.answer_all_but(0).await?;
+                    return Err(close.into());
+                }
             }
         }
+    }
+
+    /// Before a request takes long: those before it are written, and answered as far as they can be.
+    async fn let_go(&mut self) -> Result<(), End> {
+        self.turn.more = false;
+        self.end_turn().await?;
+        self.flush().await
     }
 
     /// Whether the next frame in the buffer is a Produce, and whole.

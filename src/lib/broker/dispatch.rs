@@ -64,7 +64,18 @@ pub enum Step<R> {
     Later(Pin<Box<dyn Future<Output = Answer<R>> + Send>>),
     /// What the request does needs others: no other request of the connection is begun before it is done. Comes to an answer, or to silence.
     Held(Pin<Box<dyn Future<Output = Outcome<R>> + Send>>),
+    /// Another thread has to work for it; then it goes on in place.
+    Computes(Computing<Resumed<R>>),
 }
+
+/// The rest of a handler that works in place.
+pub type Resumed<R> = Box<dyn FnOnce(&mut Turn) -> Step<R> + Send>;
+
+/// Work of another thread. It ends by itself, so it is waited for whether or not the client is still there.
+pub type Computing<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// Goes on in place, as [`begin`] does.
+pub type Resume = Box<dyn FnOnce(&mut Answers, &mut Turn) -> Result<Begun, Close> + Send>;
 
 /// How far a request came in place.
 pub enum Begun {
@@ -74,6 +85,8 @@ pub enum Begun {
     InWork(Later),
     /// The same, but all that it does is done and only the answer waits: others like it may be begun meanwhile.
     Waits(Later),
+    /// It is not begun whole before another thread has worked for it.
+    Computes(Computing<Resume>),
 }
 
 /// `Name module MIN..=MAX;`: the key's name, the handler's module, and the versions that are advertised. A handler's `begin` answers in
@@ -249,6 +262,13 @@ impl Place {
                     Ok(answers)
                 })));
             }
+            Step::Computes(work) => {
+                let cx = Arc::clone(cx);
+                return Ok(Begun::Computes(Box::pin(async move {
+                    let resume = work.await;
+                    Box::new(move |out: &mut Answers, turn: &mut Turn| self.take(&cx, resume(turn), out)) as Resume
+                })));
+            }
         }
         Ok(Begun::Done)
     }
@@ -287,7 +307,8 @@ fn begin_any(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut 
     let begun = begin_free(cx, frame, out, turn);
     cx.node.quotas.note_time(cx, began.elapsed());
     Ok(match begun? {
-        Begun::Done => Begun::Done,
+        // Time on another thread is noted there.
+        begun @ (Begun::Done | Begun::Computes(_)) => begun,
         Begun::InWork(work) => Begun::InWork(Quotas::timed(Arc::clone(cx), work)),
         Begun::Waits(work) => Begun::Waits(Quotas::timed(Arc::clone(cx), work)),
     })

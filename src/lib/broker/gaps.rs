@@ -32,8 +32,9 @@ impl Gap {
 impl Gaps {
     /// These records for that partition were refused, and will come again.
     pub fn refused(&mut self, partition: impl Hash, records: &[u8]) {
-        let Some((key, batch)) = keyed(partition, records) else { return };
-        if self.0.get(&key).is_some_and(|gap| gap.is_before(&batch)) {
+        let Some(view) = BatchView::first(records).ok().filter(|batch| 0 <= batch.header().producer_id) else { return };
+        let (key, batch) = (key_of(partition, view.header()), view.header());
+        if self.0.get(&key).is_some_and(|gap| gap.is_before(batch)) {
             return;
         }
         if GAPS_MAX <= self.0.len() {
@@ -42,13 +43,13 @@ impl Gaps {
         self.0.insert(key, Gap { epoch: batch.producer_epoch, sequence: batch.base_sequence, behind_count: PRODUCER_BATCHES_KEPT - 1 });
     }
 
-    /// Whether these records have to wait for earlier ones. The log has a say (`is_missed`): those may have come to it by another leader.
-    pub fn holds_back(&mut self, partition: impl Hash, records: &[u8], is_missed: impl FnOnce(&BatchHeader) -> bool) -> bool {
+    /// Whether a batch has to wait for earlier ones. The log has a say (`is_missed`): those may have come to it by another leader.
+    pub fn holds_back(&mut self, partition: impl Hash, batch: &BatchHeader, is_missed: impl FnOnce() -> bool) -> bool {
         if self.0.is_empty() {
             return false;
         }
-        let Some((key, batch)) = keyed(partition, records) else { return false };
-        let Some(gap) = self.0.remove(&key).filter(|gap| 0 < gap.behind_count && gap.is_before(&batch) && is_missed(&batch)) else {
+        let key = key_of(partition, batch);
+        let Some(gap) = self.0.remove(&key).filter(|gap| 0 < gap.behind_count && gap.is_before(batch) && is_missed()) else {
             return false;
         };
         self.0.insert(key, Gap { behind_count: gap.behind_count - 1, ..gap });
@@ -56,9 +57,8 @@ impl Gaps {
     }
 }
 
-fn keyed(partition: impl Hash, records: &[u8]) -> Option<(u64, BatchHeader)> {
-    let batch = *BatchView::first(records).ok().filter(|batch| 0 <= batch.header().producer_id)?.header();
+fn key_of(partition: impl Hash, batch: &BatchHeader) -> u64 {
     let mut hasher = DefaultHasher::new();
     (partition, batch.producer_id).hash(&mut hasher);
-    Some((hasher.finish(), batch))
+    hasher.finish()
 }

@@ -94,6 +94,7 @@ impl Visitor<'_> {
                 match dispatch::begin(&mut self.cx, frame, answers, &mut Turn::default())? {
                     Begun::Done => (),
                     Begun::InWork(work) | Begun::Waits(work) => self.outbox.append(work.await?),
+                    Begun::Computes(_) => return Err(Close),
                 }
                 self.send().await?;
                 Ok(None)

@@ -119,6 +119,8 @@ async fn here(cx: &Arc<Context>, frame: Bytes) -> Result<Answers, Close> {
     match super::begin_here(cx, frame, &mut out)? {
         Begun::Done => Ok(out),
         Begun::InWork(work) | Begun::Waits(work) => work.await,
+        // Produce alone does that, which is not the controller's.
+        Begun::Computes(_) => Err(Close),
     }
 }
 

@@ -1,15 +1,16 @@
 //! Key 0, Produce: each partition's batch is checked whole, appended, and answered as far as `acks` asks.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 
 use crate::access::AclOperation;
 use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
 use crate::replica::Acks;
-use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName};
+use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestPartitionData, ResponseCurrentLeader, ResponseNodeEndpoint, ResponsePartitionResponse,
     ResponseRecordError, ResponseTopic,
@@ -18,7 +19,7 @@ use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, ProducerStamp};
 
 use super::super::context::Context;
-use super::super::dispatch::{Answer, Close, Outcome, Step};
+use super::super::dispatch::{Answer, Close, Outcome, Resumed, Step};
 use super::super::partition::{Partition, WriteError, Written};
 use super::super::partitions::Topic;
 use super::super::rights::On;
@@ -71,8 +72,9 @@ struct Waiting {
 /// What a request has come to so far. A batch goes through those of the three lists that it needs, in their order.
 #[derive(Default)]
 struct Progress {
+    transactional_id: Option<String>,
     response: ProduceResponse,
-    costly: Vec<Costly>,
+    costly: VecDeque<Costly>,
     openings: Vec<Opening>,
     waiting: Vec<Waiting>,
 }
@@ -93,8 +95,8 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
     let deadline = began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
     let is_transactional = request.transactional_id.is_some();
     let terms = Acks::try_from(request.acks).ok().map(|acks| Terms { version, acks, is_transactional, began, deadline });
-    let mut progress = Progress::default();
     let txn_denied = request.transactional_id.as_deref().and_then(|id| cx.may(AclOperation::Write, On::Transaction(id)).err());
+    let mut progress = Progress { transactional_id: request.transactional_id, ..Progress::default() };
     for (name, topic_id, partitions) in by_topic(request.topic_data, version) {
         let table = cx.node.partitions.table();
         let topic = if TOPIC_ID_VERSION <= version { table.topic_by_id(topic_id) } else { table.topic(&name) };
@@ -118,9 +120,19 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
         }
         progress.response.responses.push(ResponseTopic { name, topic_id, partition_responses: answers });
     }
-    let Some(terms) = terms else { return Step::Done(Answer::from(progress.response)) };
-    if !progress.costly.is_empty() || !progress.openings.is_empty() {
-        return Step::Held(Box::pin(write_rest(Arc::clone(cx), terms, request.transactional_id, progress)));
+    match terms {
+        Some(terms) => next_step(cx, terms, progress),
+        None => Step::Done(Answer::from(progress.response)),
+    }
+}
+
+fn next_step(cx: &Arc<Context>, terms: Terms, mut progress: Progress) -> Step<ProduceResponse> {
+    // One at a time: the batches of others come in between.
+    if let Some(costly) = progress.costly.pop_front() {
+        return Step::Computes(Box::pin(check_costly(Arc::clone(cx), terms, costly, progress)));
+    }
+    if !progress.openings.is_empty() {
+        return Step::Held(Box::pin(open(Arc::clone(cx), terms, progress)));
     }
     match terms.acks {
         // Nobody reads an answer; a closed connection makes the client look for what is wrong.
@@ -143,7 +155,7 @@ impl Progress {
                 return answer;
             }
             Err(NotWritten::Refused(answer)) => return *answer,
-            Err(NotWritten::Costly(on, records)) => self.costly.push(Costly { place, on, records }),
+            Err(NotWritten::Costly(on, records)) => self.costly.push_back(Costly { place, on, records }),
             Err(NotWritten::Opens(on, batch)) => self.openings.push(Opening { place, on, batch: *batch }),
         }
         ResponsePartitionResponse::default()
@@ -209,31 +221,40 @@ fn by_topic(topics: Vec<crate::wire::api::k00_produce::RequestTopicData>, versio
     shares
 }
 
-/// Writes what could not be written in place, and waits for whatever the request has to wait for.
-async fn write_rest(cx: Arc<Context>, terms: Terms, transactional_id: Option<String>, mut progress: Progress) -> Outcome<ProduceResponse> {
-    // One at a time: the batches of others come in between.
-    for Costly { place, on, records } in std::mem::take(&mut progress.costly) {
-        let (node, rules) = (Arc::clone(&cx.node), rules_in(terms.version, &on.rules()).into_owned());
-        let outcome = match cx.node.costly.run(move || validate(&records, &rules, node.clock().wall())).await {
-            Some(Ok(batch)) => appended(&on, on.append(&batch, terms.acks, cx.node.clock().tick(), cx.node.clock().wall()), batch),
+/// Has another thread check a batch, and gives what writes it and goes on.
+async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progress: Progress) -> Resumed<ProduceResponse> {
+    let Costly { place, on, records } = costly;
+    let (own, checked, rules) = (Arc::clone(&cx), records.clone(), on.rules());
+    let check = move || {
+        let began = Instant::now();
+        let valid = validate(&checked, &rules_in(terms.version, &rules), own.node.clock().wall());
+        if own.node.quotas.in_force() {
+            own.node.quotas.note_time(&own, began.elapsed());
+        }
+        valid
+    };
+    let valid = cx.node.costly.run(check).await;
+    Box::new(move |turn| {
+        let topic = progress.response.responses.get(place.topic);
+        let (name, topic_id) = topic.map(|topic| (topic.name.clone(), topic.topic_id)).unwrap_or_default();
+        let named_as = (name.as_str(), topic_id, on.tp().partition.get());
+        let outcome = match valid {
+            Some(Ok(batch)) => store(&on, named_as, batch, terms.acks, (cx.node.clock().tick(), cx.node.clock().wall()), turn),
             Some(Err(error)) => Err(invalid(&error, &on)),
             None => Err(ErrorCode::UnknownServerError.into()),
         };
         let answer = progress.take(place, outcome, terms.acks);
+        if comes_again(answer.error_code) {
+            turn.gaps.refused(named_as, &records);
+        }
         progress.answer(place, answer);
-    }
-    if let Some(id) = transactional_id {
-        write_openings(&cx, terms, &id, &mut progress).await;
-    }
-    match terms.acks {
-        Acks::None if progress.has_failed() => Err(Close),
-        Acks::None => Ok(None),
-        Acks::Leader | Acks::All => Ok(Some(finish(cx, terms, progress).await)),
-    }
+        next_step(&cx, terms, progress)
+    })
 }
 
-/// Writes the first batches of a transaction, those that its coordinator confirms.
-async fn write_openings(cx: &Context, Terms { version, acks, .. }: Terms, transactional_id: &str, progress: &mut Progress) {
+/// Writes the first batches of a transaction, those that its coordinator confirms, and waits for whatever the request has to wait for.
+async fn open(cx: Arc<Context>, terms: Terms, mut progress: Progress) -> Outcome<ProduceResponse> {
+    let (Terms { version, acks, .. }, transactional_id) = (terms, progress.transactional_id.take().unwrap_or_default());
     let asked = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
     // A producer has one id and one epoch at a time; whoever sends others is asked about each.
     let mut by_producer: BTreeMap<(i64, i16), Vec<Opening>> = BTreeMap::new();
@@ -243,7 +264,7 @@ async fn write_openings(cx: &Context, Terms { version, acks, .. }: Terms, transa
     for ((id, epoch), openings) in by_producer {
         let partitions: Vec<_> = openings.iter().map(|opening| (Arc::clone(&opening.on), opening.batch.header.base_sequence)).collect();
         let by = ProducerStamp { id, epoch, base_sequence: 0 };
-        let proofs = cx.node.prove_transaction(asked, transactional_id, by, &partitions).await;
+        let proofs = cx.node.prove_transaction(asked, &transactional_id, by, &partitions).await;
         for (Opening { place, on, batch }, proof) in openings.into_iter().zip(proofs) {
             let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
             let written = match proof {
@@ -253,6 +274,11 @@ async fn write_openings(cx: &Context, Terms { version, acks, .. }: Terms, transa
             let answer = progress.take(place, written.map(|written| (on, written)).map_err(NotWritten::from), acks);
             progress.answer(place, answer);
         }
+    }
+    match acks {
+        Acks::None if progress.has_failed() => Err(Close),
+        Acks::None => Ok(None),
+        Acks::Leader | Acks::All => Ok(Some(finish(cx, terms, progress).await)),
     }
 }
 
@@ -318,21 +344,12 @@ fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<T
     if !terms.is_transactional && says_transactional(records) {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
-    if turn.gaps.holds_back(named_as, records, |batch| partition.misses_before(batch)) {
-        // It has every client send the batch again without looking for another leader.
-        let error_message = Some("an earlier batch of this producer was refused a moment ago, and has to come first".to_owned());
-        return Err(ResponsePartitionResponse { error_message, ..refused(ErrorCode::NotEnoughReplicas) }.into());
-    }
     let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
     let work_bytes_max = if tick.ms_since(terms.began) < IN_PLACE_MS_MAX { IN_PLACE_BYTES_MAX } else { 0 };
     let valid = validate_within(records, &rules_in(version, &partition.rules()), now, work_bytes_max);
     let batch =
         valid.map_err(|error| invalid(&error, partition))?.ok_or_else(|| NotWritten::Costly(Arc::clone(partition), records.clone()))?;
-    let written = match turn.more {
-        true => partition.gather(&batch, acks, tick, now).inspect(|_| turn.gathered(partition)),
-        false => partition.append(&batch, acks, tick, now),
-    };
-    appended(partition, written, batch)
+    store(partition, named_as, batch, acks, (tick, now), turn)
 }
 
 /// A topic's rules as they hold for a request of that version.
@@ -340,7 +357,24 @@ fn rules_in(version: i16, rules: &ValidateRules) -> Cow<'_, ValidateRules> {
     if ZSTD_VERSION <= version { Cow::Borrowed(rules) } else { Cow::Owned(ValidateRules { zstd_allowed: false, ..rules.clone() }) }
 }
 
-fn appended(partition: &Arc<Partition>, written: Result<Written, WriteError>, batch: ValidBatch) -> Write {
+/// Appends a batch that is checked, if it is its turn.
+fn store(
+    partition: &Arc<Partition>,
+    named_as: NamedAs<'_>,
+    batch: ValidBatch,
+    acks: Acks,
+    (tick, now): (Tick, WallMs),
+    turn: &mut Turn,
+) -> Write {
+    if turn.gaps.holds_back(named_as, &batch.header, || partition.misses_before(&batch.header)) {
+        // It has every client send the batch again without looking for another leader.
+        let error_message = Some("an earlier batch of this producer was refused a moment ago, and has to come first".to_owned());
+        return Err(ResponsePartitionResponse { error_message, ..refused(ErrorCode::NotEnoughReplicas) }.into());
+    }
+    let written = match turn.more {
+        true => partition.gather(&batch, acks, tick, now).inspect(|_| turn.gathered(partition)),
+        false => partition.append(&batch, acks, tick, now),
+    };
     match written {
         Ok(written) => Ok((Arc::clone(partition), written)),
         Err(WriteError::Append(AppendError::NoTransaction { .. })) => Err(NotWritten::Opens(Arc::clone(partition), Box::new(batch))),

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::disk::DiskState;
-use super::dispatch::{Begun, Close, Later, SERVED};
+use super::dispatch::{Begun, Close, Later, Resume, SERVED};
 use super::node::Node;
 use crate::types::limits;
 
@@ -104,6 +104,13 @@ impl Meter {
             }
             Begun::InWork(answer) => Begun::InWork(later(answer)),
             Begun::Waits(answer) => Begun::Waits(later(answer)),
+            Begun::Computes(work) => {
+                let node = node.clone();
+                Begun::Computes(Box::pin(async move {
+                    let resume = work.await;
+                    Box::new(move |out: &mut _, turn: &mut _| Ok(Meter::watch(&node, asked, resume(out, turn)?))) as Resume
+                }))
+            }
         }
     }
 }

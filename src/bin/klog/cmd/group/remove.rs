@@ -61,7 +61,7 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     if matches.get_flag("dry-run") {
         let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;
-        let members: Vec<GroupMember> = described.into_iter().filter_map(|(_, info)| info.ok()).flat_map(|info| info.members).collect();
+        let members = described.into_iter().next().map(|(_, info)| info).transpose()?.map(|info| info.members).unwrap_or_default();
         for tp in &tps {
             let reads = |member: &GroupMember| {
                 member.topics.iter().any(|topic| topic == tp.topic.as_str()) || member.assigned.iter().any(|has| has.topic == tp.topic)

@@ -381,8 +381,9 @@ pub fn target_remade(topic: &TopicName) -> Failure {
 
 /// What a run in transactions fails with that would have to read again what is copied.
 pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
-    let message = format!("{tp} is copied up to offset {copied_to}, and its leader has less: to go on would copy records twice");
-    Failure::failed("source_cut", message).hint("try again; if the source has lost records, a copy into a new topic has what is left")
+    let message = format!("{tp} is copied up to offset {copied_to}, and less can be read of it now");
+    let hint = "if the source has lost records, copy into a new topic: a later run would leave out those that take their offsets";
+    Failure::failed("source_cut", message).hint(hint)
 }
 
 fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), Failure> {
