@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use klog::broker::{Node, Partition};
+use klog::log::LogConfig;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch as k01;
@@ -655,5 +656,30 @@ async fn who_has_a_record_has_it_on_the_disk_where_that_is_asked_for() {
             assert_eq!(synced, Some(offset + 1), "on node {number}");
         }
     }
+    nodes.stop_all().await;
+}
+
+/// They may have been changed meanwhile, and all others would follow it to its start when it leads.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_is_cut_off_deletes_nothing_by_the_settings_that_it_knows() {
+    let quick = ["broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=100", "log.retention.check.interval.ms=1"];
+    let nodes = Nodes::start(3, &quick).await;
+    create(&nodes, TOPIC, &[("retention.ms", "-1")]).await;
+    let leading = leader(&nodes, TOPIC).unwrap();
+    assert_eq!(produce(&nodes, leading, TOPIC, -1, 30_000, &["a".into()]).await.0, ErrorCode::None);
+    all_alike(&nodes, TOPIC).await;
+    let away = bystander(&nodes, leading).await;
+    nodes.isolate(away);
+    let node = nodes.server(away).node();
+    until("it may have missed something", LONG, || (node.quorum.is_cut_off() && !node.is_up_to_date()).then_some(()));
+    let copy = partition(node, TOPIC).unwrap();
+    let mut config = copy.with_log(|log| LogConfig::clone(log.config())).unwrap();
+    // The sync shows that a round is over.
+    (config.topic.retention_ms, config.topic.flush_ms) = (Some(1), Some(1));
+    copy.configure(node.clock().tick(), &Arc::new(config));
+    let marks = || copy.with_log(|log| (log.recovery_point().get(), log.start().get())).unwrap();
+    assert_eq!(until("it has looked", LONG, || Some(marks()).filter(|marks| marks.0 == 1)), (1, 0));
+    nodes.heal(away);
+    until("it goes by them again", LONG, || (marks().1 == 1).then_some(()));
     nodes.stop_all().await;
 }

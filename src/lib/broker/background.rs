@@ -26,7 +26,7 @@ pub async fn housekeeping(node: Arc<Node>) {
     loop {
         tokio::time::sleep(HOUSEKEEPING_EVERY).await;
         let now = node.clock().tick();
-        let retention = retention_at <= now;
+        let retention = retention_at <= now && node.is_up_to_date();
         if retention {
             retention_at = now.plus_ms(node.settings().retention_check_ms);
         }
@@ -56,6 +56,9 @@ pub async fn compaction(node: Arc<Node>) {
     let mut has_failed = false;
     while node.settings().cleaner {
         tokio::time::sleep(Duration::from_millis(node.settings().cleaner_rest_ms)).await;
+        if !node.is_up_to_date() {
+            continue;
+        }
         let own = node.clone();
         let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock)).await;
         let failure = round.ok().and_then(Result::err).map(|error| error.to_string());

@@ -234,7 +234,7 @@ impl Partitions {
     pub fn open(&self, wanted: &Wanted<'_>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
-        let sorted = self.sort_out(wanted.image, &noted)?;
+        let sorted = self.sort_out(wanted, &noted)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
         let short = self.find_short(wanted.image, &noted, &sorted);

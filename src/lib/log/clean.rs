@@ -125,12 +125,14 @@ pub struct Cleaner<'a> {
     open: BTreeSet<i64>,
     /// The markers of aborted transactions of which nothing else is left.
     bare: BTreeSet<i64>,
+    /// The leader epoch of the batch before. None has come before epoch 0.
+    epoch: i32,
 }
 
 impl<'a> Cleaner<'a> {
     /// A run that keeps the last record of each of `keys`, and records of keys that are not among them.
     pub fn new(keys: &'a KeyOffsets, rules: CleanRules) -> Cleaner<'a> {
-        Cleaner { keys, rules, open: BTreeSet::new(), bare: BTreeSet::new() }
+        Cleaner { keys, rules, open: BTreeSet::new(), bare: BTreeSet::new(), epoch: 0 }
     }
 
     /// The offsets of markers whose aborted transactions have nothing left to leave out, each given once. Readers must not be told of these any
@@ -144,14 +146,16 @@ impl<'a> Cleaner<'a> {
     pub fn clean(&mut self, batch: &BatchView<'_>, out: &mut Vec<u8>) -> Result<(), RecordError> {
         let header = batch.header();
         if header.attributes.is_control() {
-            self.clean_marker(batch, out)
+            self.clean_marker(batch, out)?;
         } else {
             // A batch that lost its records counts as well: without its marker the transaction would never end for who reads the log anew.
             if header.attributes.is_transactional() {
                 self.open.insert(header.producer_id);
             }
-            self.clean_data(batch, out)
+            self.clean_data(batch, out)?;
         }
+        self.epoch = self.epoch.max(header.leader_epoch);
+        Ok(())
     }
 
     /// A marker stays as long as data of its transaction does, then until its delete horizon.
@@ -223,14 +227,15 @@ impl<'a> Cleaner<'a> {
         }
     }
 
-    /// The header alone of a batch that lost all its records, where a producer's sequence or the log's end hangs on it.
+    /// The header alone of a batch that lost all its records, where a producer's sequence or the log's end hangs on it, or where an epoch begins: a
+    /// copy of the log knows that by its batches alone, and would tell a leader of before to keep what was never committed.
     fn keep_last(&self, header: &BatchHeader, out: &mut Vec<u8>) {
         let of_producer = match self.rules.last_of_producers.get(&header.producer_id) {
             Some(LastOfProducer::Records { last }) => *last == header.last_offset(),
             Some(LastOfProducer::Marker { epoch }) => header.attributes.is_control() && *epoch == header.producer_epoch,
             None => false,
         };
-        if !of_producer && self.rules.last != Some(header.last_offset()) {
+        if !of_producer && self.rules.last != Some(header.last_offset()) && header.leader_epoch <= self.epoch {
             return;
         }
         let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -374,6 +379,18 @@ mod tests {
             text.push(format!("{}-{}[{kind}]", header.base_offset, header.last_offset()));
         }
         text.join(" ")
+    }
+
+    #[test]
+    fn where_an_epoch_begins_stays_known() {
+        let of = |epoch, mut batch: Vec<u8>| {
+            BatchMut::new(&mut batch).expect("a batch").set_leader_epoch(epoch);
+            batch
+        };
+        let log = [of(0, plain(0, "a=1")), of(2, plain(1, "a=2")), of(2, plain(2, "a=3")), of(2, plain(3, "a=4"))].concat();
+        let twice = clean(&clean(&log, rules(NOW)), rules(NOW));
+        assert_eq!(show(&twice), "1-1[] 3-3[3:a=4]");
+        assert_eq!(BatchView::first(&twice).expect("a batch").header().leader_epoch, 2);
     }
 
     #[test]

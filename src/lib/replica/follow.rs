@@ -95,6 +95,17 @@ impl Replica {
         }
     }
 
+    /// What is to be done in place of `todo` where the leader's log begins at `start`. A leader knows no epochs below that, so it takes any log for
+    /// its own up to there. One whose end may be another leader's alone begins anew: it would never hear how a transaction has ended there.
+    pub fn unless_trimmed(&self, todo: Todo, asked: &CopyAsk, start: Offset) -> Todo {
+        let kept = match todo {
+            Todo::CutTo(to) => to,
+            Todo::Append if asked.last_epoch.is_some_and(|last| last < asked.leader_epoch) => self.log_end,
+            Todo::Append | Todo::Nothing | Todo::StartAt(_) | Todo::AskRange | Todo::Rest => return todo,
+        };
+        if self.high_watermark.get() < kept && kept <= start { Todo::StartAt(start) } else { todo }
+    }
+
     /// Up to where this log may be the leader's (Kafka's `AbstractFetcherThread.getOffsetTruncationState`). Where the leader names an epoch
     /// that this log does not have, the next question finds out more; it always lies further back, so this ends.
     fn common_end(&self, epoch: Option<LeaderEpoch>, end: Offset, own: Option<(LeaderEpoch, Offset)>) -> Offset {

@@ -27,6 +27,8 @@ pub enum Heard<'a> {
         epoch: Option<LeaderEpoch>,
         /// Where it ended there.
         end: Offset,
+        /// Where the leader's log begins.
+        log_start: Offset,
     },
     /// It has nothing at that offset.
     OutOfRange,
@@ -89,14 +91,20 @@ impl Partition {
         let log = state.log.as_mut().ok_or(CopyError::Gone)?;
         let said = match heard {
             Heard::Records { .. } => LeaderSaid::Records,
-            Heard::Diverging { epoch, end } => LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)) },
+            Heard::Diverging { epoch, end, .. } => {
+                LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)) }
+            }
             Heard::OutOfRange => LeaderSaid::OutOfRange,
             Heard::Range { start, end } => LeaderSaid::Range { start, end },
             Heard::NotNow => LeaderSaid::NotNow,
             Heard::Failed => LeaderSaid::Failed,
         };
         let committed = state.replica.high_watermark();
-        let moved_back = match state.replica.copied(asked, log.latest_epoch(), said) {
+        let mut todo = state.replica.copied(asked, log.latest_epoch(), said);
+        if let Heard::Records { log_start, .. } | Heard::Diverging { log_start, .. } = heard {
+            todo = state.replica.unless_trimmed(todo, asked, log_start);
+        }
+        let moved_back = match todo {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
             Todo::Rest => return Ok(Copied::Rest),

@@ -3,26 +3,29 @@
 
 use std::collections::BTreeSet;
 
-use crate::controller::ClusterImage;
+use crate::config::TopicConfig;
+use crate::controller::{ClusterImage, Partition};
 use crate::log::{Checkpoint, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 
 use super::super::notices::Notice;
 use super::notes::Noted;
-use super::{Partitions, PartitionsError};
+use super::{Partitions, PartitionsError, Wanted};
 
 impl Partitions {
     /// Takes away the folders that are not to be served: those of topics that are gone, or of an earlier life of a topic (KIP-516).
-    pub(super) fn sort_out(&self, image: &ClusterImage, noted: &Noted) -> Result<Sorted, PartitionsError> {
+    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted) -> Result<Sorted, PartitionsError> {
+        let image = wanted.image;
         self.remove_later(self.folder.leftovers()?);
         let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp)).cloned().collect();
         let mut sorted = Sorted { here: BTreeSet::new(), missing };
         for found in self.folder.partitions()? {
             sorted.missing.remove(&found.tp);
             let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
-            if is_of_this_life && self.is_given(image, &found.tp) {
+            let is_given = is_of_this_life && self.is_given(image, &found.tp);
+            if is_given && !self.may_be_outdated(wanted, &found.tp) {
                 sorted.here.insert(found.tp);
-            } else if was_deleted(&found, image, noted) {
+            } else if is_given || was_deleted(&found, image, noted) {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
@@ -34,6 +37,14 @@ impl Partitions {
     fn is_given(&self, image: &ClusterImage, tp: &TopicPartition) -> bool {
         let partition = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
         partition.is_some_and(|partition| partition.replicas.contains(&self.me))
+    }
+
+    /// Whether a compacted partition is being moved here. The folder may be from before it was moved away, and nobody has kept tombstones and
+    /// markers for it in between.
+    fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
+        let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
+        let is_coming = |now: &Partition| now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me);
+        topic.partition(tp.partition).is_some_and(|now| is_coming(now)) && TopicConfig::read(&wanted.layers, &topic.settings).compact
     }
 
     /// Gives a folder a name that no partition has, and says so.

@@ -225,3 +225,22 @@ fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {
     assert!(!partition.flush_all(clock.wall()), "who waited behind it is not told otherwise");
     partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect_err("is not on the disk");
 }
+
+/// It may have been taken away while the node was down, and nobody has kept tombstones for it then.
+#[test]
+fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
+    for (policy, is_in_sync, end) in [("compact", false, 0), ("compact", true, 5), ("delete", false, 5)] {
+        let (folder, mut image, partitions) = filled();
+        partitions.checkpoint().expect("notes");
+        drop(partitions);
+        let other = BrokerId::new(2).expect("not negative");
+        let (replicas, isr) = (vec![other, me()], [other].into_iter().chain(is_in_sync.then(me)).collect());
+        let coming = controller::Partition { replicas, isr, adding: vec![me()], leader: Some(other), ..controller::Partition::default() };
+        image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: coming });
+        let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
+        let wanted = Wanted { image: &image, layers: Layers { node: &none, cluster: &none, fixed: &node }, clock: &SystemClock::default() };
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(partitions.open(&wanted).expect("opens"), [], "nothing is lost");
+        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync}");
+    }
+}

@@ -1,8 +1,8 @@
 //! How this node comes into the cluster and leaves it: registered, caught up, opened, unfenced; then reporting; at last giving its leaders away.
 //! Owns the order of these; must never decide who leads.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -157,7 +157,8 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
         // longer than the interval.
         tokio::select! {
             told = tokio::time::timeout(session.max(every), report(node, life, intent(node))) => {
-                if let Ok(Ok(BeatAnswer::Known { .. })) = told {
+                if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
+                    *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent + every + session, index));
                     silence.fetch_sub(before, Ordering::Relaxed);
                     note_cut_off(node, false);
                 }
@@ -184,6 +185,16 @@ async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
         if SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1 {
             note_cut_off(node, may_be_outvoted(node));
         }
+    }
+}
+
+impl Node {
+    /// Whether this node knows all that was decided until a session ago. One that was cut off or stood still must not delete by the settings that it
+    /// has: when it leads, all replicas follow it to its start.
+    pub fn is_up_to_date(&self) -> bool {
+        let answered = *self.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answered.is_some_and(|(recent_until, index)| Instant::now() <= recent_until && index <= self.metadata.applied())
+            || !may_be_outvoted(self)
     }
 }
 

@@ -29,6 +29,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use crate::controller::BrokerLife;
 use crate::os::FolderDisk;
@@ -66,6 +67,8 @@ pub struct QuorumHandle {
     life: Mutex<Option<BrokerLife>>,
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     cut_off: watch::Sender<bool>,
+    /// The last report that was answered: until when that is recent, and how far the controller was then.
+    answered: Mutex<Option<(Instant, u64)>>,
     /// Whether this node has begun to stop.
     stops: AtomicBool,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -112,6 +115,7 @@ impl QuorumHandle {
             incarnation,
             life: Mutex::default(),
             cut_off: watch::channel(false).0,
+            answered: Mutex::default(),
             stops: AtomicBool::new(false),
             threads: Mutex::default(),
         };

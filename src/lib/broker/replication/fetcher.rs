@@ -363,7 +363,8 @@ async fn take_in(node: &Arc<Node>, partition: Arc<Partition>, asked: Asked, answ
     if answer.error_code == ErrorCode::None.code()
         && let Some(end) = Offset::new(diverging.end_offset)
     {
-        let heard = Heard::Diverging { epoch: LeaderEpoch::new(diverging.epoch), end };
+        let log_start = Offset::new(answer.log_start_offset).unwrap_or_default();
+        let heard = Heard::Diverging { epoch: LeaderEpoch::new(diverging.epoch), end, log_start };
         let cut = move || partition.copied(&asked.ask, heard, tick, wall);
         return tokio::task::spawn_blocking(cut).await.unwrap_or(Ok(Copied::Rest));
     }

@@ -64,7 +64,7 @@ fn a_copy_of_a_compacted_log_ends_where_the_log_does() {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(NOW.0, None, Some(b"without a key"), &[]).expect("room");
     let keyless = ValidBatch::trusted(Bytes::from(builder.finish())).expect("a batch");
-    for end in [7, 8] {
+    for (end, batches_count) in [(7, 2), (8, 3)] {
         log.append_as_leader(&keyless, epoch(3), NOW).expect("appends");
         log.roll(NOW).expect("rolls");
         log.set_config(config(&[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]));
@@ -74,7 +74,7 @@ fn a_copy_of_a_compacted_log_ends_where_the_log_does() {
         let mut follower = open(copies.path(), &config(&[]), CLEAN);
         copy(&log, &mut follower);
         assert_eq!((follower.end(), follower.latest_epoch()), (offset(end), log.latest_epoch()));
-        assert_eq!(batches(&follower).len(), 2, "the last record of the key, and the end");
+        assert_eq!(batches(&follower).len(), batches_count, "the last record of the key, where epoch 3 begins, and the end");
     }
 }
 
