@@ -479,10 +479,10 @@ impl Groups {
         }
         for record in &lost.records {
             let Some(group) = self.groups.get_mut(record.group()) else { continue };
-            match record {
-                Record::Group(_, None) | Record::Consumers(_, None) if group.phase == Phase::Dead => group.revive(),
-                _ => group.not_written(record),
+            if matches!(record, Record::Group(_, None) | Record::Consumers(_, None)) {
+                group.revive();
             }
+            group.not_written(record);
         }
         match lost.then {
             Then::Nothing => (),

@@ -145,7 +145,7 @@ impl Group {
                     old_leader,
                     may_skip_assignment: join.may_skip_assignment,
                 };
-                turn.append(vec![self.record(&assignments)], then);
+                turn.append(self.records(&assignments), then);
             }
             // The leader may be assigning to the old id just now, so the group has to start over.
             Phase::Stable | Phase::Completing => self.prepare(turn),

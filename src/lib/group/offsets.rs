@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::consumer::Kept;
 use super::event::{AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket};
 use super::record::Record;
 use super::staged::Staged;
@@ -247,10 +248,13 @@ impl Group {
     fn die(&mut self) -> Vec<Record> {
         assert!(self.phase == Phase::Empty, "a group with members does not die");
         self.phase = Phase::Dead;
-        match &self.consumers {
-            Some(_) => vec![Record::Targets(self.id.clone(), None), Record::Consumers(self.id.clone(), None)],
-            None => vec![Record::Group(self.id.clone(), None)],
+        let has_classic_record = self.consumers.is_none() || self.unwritten.contains(&Kept::Kind);
+        if self.consumers.is_some() {
+            self.unwritten.extend([Kept::Targets, Kept::Group]);
         }
+        let mut records = self.take_tombstones();
+        records.extend(has_classic_record.then(|| Record::Group(self.id.clone(), None)));
+        records
     }
 
     /// The end of the group could not be written: it lives on.

@@ -121,7 +121,7 @@ impl Group {
         self.unsynced.clear();
         self.subscribed = self.subscriptions();
         self.is_written = true;
-        turn.append(vec![self.record(&BTreeMap::new())], Then::Nothing);
+        turn.append(self.records(&BTreeMap::new()), Then::Nothing);
     }
 
     /// Keeps the leader if it is here, else takes the first that is. Whether there is one.

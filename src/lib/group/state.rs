@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumer::Consumers;
+use super::consumer::{Consumers, Kept};
 use super::event::{Described, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Whom};
 use super::members::{Member, Members};
 use super::offsets::Offsets;
@@ -61,6 +61,8 @@ pub(super) struct Group {
     /// Set for a group to which the coordinator assigns: then it says who is a member, and what is above only whether there is any
     /// (`phase` is empty or stable).
     pub(super) consumers: Option<Box<Consumers>>,
+    /// Keys whose last records were refused. They outlive a change of protocols.
+    pub(super) unwritten: BTreeSet<Kept>,
     /// Whether the log may hold a record of it.
     pub(super) is_written: bool,
 }
@@ -84,6 +86,7 @@ impl Group {
             sync_timer: None,
             offsets: Offsets::default(),
             consumers: None,
+            unwritten: BTreeSet::new(),
             is_written: false,
         }
     }
@@ -155,7 +158,7 @@ impl Group {
     }
 
     /// Itself as it is written down, with these assignments in place of the members' own.
-    pub(super) fn record(&self, assignments: &BTreeMap<MemberId, Bytes>) -> Record {
+    pub(super) fn records(&mut self, assignments: &BTreeMap<MemberId, Bytes>) -> Vec<Record> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let assignment = |id| assignments.get(id).cloned().unwrap_or_default();
         let record = GroupRecord {
@@ -166,7 +169,9 @@ impl Group {
             state_since: self.state_since,
             members: self.members.iter().map(|member| member.record(protocol, assignment(&member.id))).collect(),
         };
-        Record::Group(self.id.clone(), Some(record))
+        let mut records = self.take_tombstones();
+        records.push(Record::Group(self.id.clone(), Some(record)));
+        records
     }
 
     /// Checks that someone is a member, and the one that runs under its static name.

@@ -65,8 +65,8 @@ impl Group {
     fn write_assignments(&mut self, turn: &mut Turn<'_>, assignments: Vec<(MemberId, Bytes)>) {
         let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect();
         self.is_written = true;
-        let record = self.record(&assignments);
-        turn.append(vec![record], Then::Assign { group: self.id.clone(), generation: self.generation, assignments });
+        let records = self.records(&assignments);
+        turn.append(records, Then::Assign { group: self.id.clone(), generation: self.generation, assignments });
     }
 
     /// The assignments are committed: whoever has asked for its own gets it. Whoever the leader forgot gets an empty one.

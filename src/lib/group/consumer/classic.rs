@@ -18,7 +18,7 @@ use super::super::turn::{Then, Turn};
 use super::assign::Assignor;
 use super::member::{Consumer, Holds, State};
 use super::record::{ClassicRecord, ConsumerRecord};
-use super::{Consumers, gone, session_timeout_ms};
+use super::{Consumers, Kept, gone, session_timeout_ms};
 use crate::types::{PartitionIndex, TopicPartition, limits};
 use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 
@@ -156,7 +156,8 @@ impl Group {
         self.protocol = self.members.chosen_protocol();
         self.subscribed = self.subscriptions();
         self.phase = Phase::Stable;
-        records.extend([Record::Targets(self.id.clone(), None), Record::Consumers(self.id.clone(), None), self.record(&assignments)]);
+        self.unwritten.extend([Kept::Targets, Kept::Group]);
+        records.extend(self.records(&assignments));
         for part in records.chunks(limits::TOMBSTONES_PER_APPEND_MAX) {
             turn.append(part.to_vec(), Then::Nothing);
         }
@@ -166,13 +167,15 @@ impl Group {
         self.prepare(turn);
     }
 
-    /// Makes a group without members one of no protocol, so that it may become a classic one.
+    /// Makes a group without members a classic one. Without a record of that its offsets would be nobody's, and as old as their commits.
     fn give_up_kind(&mut self, turn: &mut Turn<'_>) {
-        turn.append(vec![Record::Targets(self.id.clone(), None), Record::Consumers(self.id.clone(), None)], Then::Nothing);
         if let Some(consumers) = &mut self.consumers {
             turn.timers.disarm(&self.id, super::Timer::Assign, &mut consumers.assign_timer);
         }
         self.become_blank(None);
+        self.protocol_type = Some(CONSUMER.into());
+        self.unwritten.extend([Kept::Targets, Kept::Group]);
+        turn.append(self.records(&BTreeMap::new()), Then::Nothing);
     }
 
     /// A classic consumer joins.

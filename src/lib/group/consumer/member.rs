@@ -66,11 +66,6 @@ impl Owners {
         assert!(before.is_none(), "a partition has one owner (I8)");
     }
 
-    /// Notes a holder as the log tells it; the later one holds where two records contradict each other.
-    pub(super) fn found(&mut self, slot: Slot, member: &MemberId) {
-        self.0.insert(slot, member.clone());
-    }
-
     /// Notes that a member gave it up.
     pub(super) fn release(&mut self, slot: &Slot, member: &MemberId) {
         if self.0.get(slot) == Some(member) {

@@ -40,7 +40,7 @@ use subscriptions::Subscriptions;
 
 /// What is written down under one key, or under the keys of one member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kept {
+pub(super) enum Kept {
     /// That the group is no classic one any more.
     Kind,
     Group,
@@ -64,7 +64,6 @@ pub(super) struct Consumers {
     subscriptions: Subscriptions,
     owners: Owners,
     last_append: Option<AppendId>,
-    unwritten: BTreeSet<Kept>,
 }
 
 /// A group at a glance.
@@ -324,7 +323,7 @@ impl Group {
             }
             return;
         };
-        let unwritten = std::mem::take(&mut consumers.unwritten);
+        let unwritten = std::mem::take(&mut self.unwritten);
         let mut all = consumers.written(&self.id, &unwritten, turn.now.wall);
         all.extend(records);
         if all.is_empty() {
@@ -340,14 +339,26 @@ impl Group {
 
     /// A record of this group could not be written: the next ones bring what it was about.
     pub(super) fn not_written(&mut self, record: &Record) {
-        let Some(consumers) = &mut self.consumers else { return };
-        consumers.unwritten.insert(match record {
+        self.unwritten.insert(match record {
             Record::Offset(..) => return,
             Record::Group(..) => Kept::Kind,
             Record::Consumers(..) => Kept::Group,
             Record::Targets(..) => Kept::Targets,
             Record::Consumer(_, id, _) | Record::Target(_, id, _) | Record::Current(_, id, _) => Kept::Member(id.clone()),
         });
+    }
+
+    /// The tombstones that are owed where it is no such group any more. Without them the last records of those keys would stay for good, and bring
+    /// their members back to whichever coordinator reads them next.
+    pub(super) fn take_tombstones(&mut self) -> Vec<Record> {
+        let tombstones = |kept| match kept {
+            Kept::Member(id) => gone(&self.id, &id).to_vec(),
+            Kept::Targets => vec![Record::Targets(self.id.clone(), None)],
+            Kept::Group => vec![Record::Consumers(self.id.clone(), None)],
+            Kept::Kind => Vec::new(),
+        };
+        // The group's own goes last.
+        std::mem::take(&mut self.unwritten).into_iter().rev().flat_map(tombstones).collect()
     }
 
     /// Has the fields that all kinds of groups share say what its members are.
@@ -400,7 +411,11 @@ impl Group {
         for (id, member) in members {
             subscriptions.add(&member.says, turn.cluster);
             by_instance.extend(member.says.instance.clone().map(|instance| (instance, id.clone())));
-            member.current.assigned.keys().chain(member.current.revoking.keys()).for_each(|slot| owners.found(*slot, id));
+            // Where two records contradict each other, a partition has one owner all the same (I8).
+            for held in [&mut member.current.assigned, &mut member.current.revoking] {
+                held.retain(|slot, _| owners.is_free(slot));
+                held.keys().for_each(|slot| owners.take(*slot, id));
+            }
             let within_ms = session_timeout_ms(&self.id, member, turn);
             member.expect_heartbeat(&self.id, turn, within_ms);
             if member.current.state == MemberState::Unrevoked {
