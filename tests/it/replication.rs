@@ -683,3 +683,15 @@ async fn who_is_cut_off_deletes_nothing_by_the_settings_that_it_knows() {
     until("it goes by them again", LONG, || (marks().1 == 1).then_some(()));
     nodes.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_takes_the_others_for_dead_does_not_know_what_they_decide() {
+    let mut nodes = Nodes::start(3, &["broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=100"]).await;
+    until("it has heard of the controller", LONG, || nodes.server(1).node().is_up_to_date().then_some(()));
+    nodes.kill(2);
+    nodes.kill(3);
+    let node = nodes.server(1).node();
+    until("it has seen them die", LONG, || [2, 3].iter().all(|number| node.peers.is_dead(id(*number))).then_some(()));
+    until("it may have missed something", LONG, || (!node.is_up_to_date()).then_some(()));
+    nodes.stop_all().await;
+}

@@ -97,10 +97,11 @@ impl Replica {
 
     /// What is to be done in place of `todo` where the leader's log begins at `start`. A leader knows no epochs below that, so it takes any log for
     /// its own up to there. One whose end may be another leader's alone begins anew: it would never hear how a transaction has ended there.
-    pub fn unless_trimmed(&self, todo: Todo, asked: &CopyAsk, start: Offset) -> Todo {
+    /// That costs what it knows of producers, so where nothing has to be cut it is done only for a transaction that is open (`has_open`).
+    pub fn unless_trimmed(&self, todo: Todo, asked: &CopyAsk, start: Offset, has_open: bool) -> Todo {
         let kept = match todo {
             Todo::CutTo(to) => to,
-            Todo::Append if asked.last_epoch.is_some_and(|last| last < asked.leader_epoch) => self.log_end,
+            Todo::Append if has_open && asked.last_epoch.is_some_and(|last| last < asked.leader_epoch) => self.log_end,
             Todo::Append | Todo::Nothing | Todo::StartAt(_) | Todo::AskRange | Todo::Rest => return todo,
         };
         if self.high_watermark.get() < kept && kept <= start { Todo::StartAt(start) } else { todo }

@@ -13,7 +13,7 @@
 //! admit all|leader · lead [E] · known [E] · follower N [EPOCH] · settled · hw · isr · deadline
 //! end-of E [latest=E] [found=E:END] · low START · has N OFFSET
 //! ask [last=E] · said records|range START END|outside|notnow|failed|diverging E|- END [own=E:END]      about the question last asked; last=E: the log's last epoch by now
-//!                                                                      start=N: where the leader's log begins
+//!                                                                      start=N: where the leader's log begins; open=yes: a transaction is
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -237,7 +237,8 @@ impl Stage {
                 let asked = self.asked.expect("asked before");
                 let last_epoch = named("last").map_or(asked.last_epoch, |text| Some(epoch(text)));
                 let todo = replica.copied(&asked, last_epoch, heard(words));
-                format!("{:?}", replica.unless_trimmed(todo, &asked, named("start").map_or(Offset::ZERO, offset))).to_lowercase()
+                let (start, has_open) = (named("start").map_or(Offset::ZERO, offset), named("open").is_some());
+                format!("{:?}", replica.unless_trimmed(todo, &asked, start, has_open)).to_lowercase()
             }
             other => panic!("no command {other}"),
         };

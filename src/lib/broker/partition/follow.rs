@@ -102,7 +102,7 @@ impl Partition {
         let committed = state.replica.high_watermark();
         let mut todo = state.replica.copied(asked, log.latest_epoch(), said);
         if let Heard::Records { log_start, .. } | Heard::Diverging { log_start, .. } = heard {
-            todo = state.replica.unless_trimmed(todo, asked, log_start);
+            todo = state.replica.unless_trimmed(todo, asked, log_start, log.first_unstable(log.end()).is_some());
         }
         let moved_back = match todo {
             Todo::Nothing => return Ok(Copied::Ignored),

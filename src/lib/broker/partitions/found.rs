@@ -13,7 +13,7 @@ use super::notes::Noted;
 use super::{Partitions, PartitionsError, Wanted};
 
 impl Partitions {
-    /// Takes away the folders that are not to be served: those of topics that are gone, or of an earlier life of a topic (KIP-516).
+    /// Takes away the folders that are not to be served: those of topics that are gone, of an earlier life of a topic (KIP-516), or outdated.
     pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted) -> Result<Sorted, PartitionsError> {
         let image = wanted.image;
         self.remove_later(self.folder.leftovers()?);
@@ -40,11 +40,13 @@ impl Partitions {
     }
 
     /// Whether a compacted partition is being moved here. The folder may be from before it was moved away, and nobody has kept tombstones and
-    /// markers for it in between.
+    /// markers for it in between. Where nobody leads it may be all that is left.
     fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
         let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
-        let is_coming = |now: &Partition| now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me);
-        topic.partition(tp.partition).is_some_and(|now| is_coming(now)) && TopicConfig::read(&wanted.layers, &topic.settings).compact
+        let is_coming = |now: &Partition| {
+            now.leader.is_some() && now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me)
+        };
+        topic.partition(tp.partition).is_some_and(is_coming) && TopicConfig::read(&wanted.layers, &topic.settings).compact
     }
 
     /// Gives a folder a name that no partition has, and says so.

@@ -229,18 +229,25 @@ fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {
 /// It may have been taken away while the node was down, and nobody has kept tombstones for it then.
 #[test]
 fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
-    for (policy, is_in_sync, end) in [("compact", false, 0), ("compact", true, 5), ("delete", false, 5)] {
+    let cases = [("compact", false, true, 0), ("compact", true, true, 5), ("compact", false, false, 5), ("delete", false, true, 5)];
+    for (policy, is_in_sync, is_led, end) in cases {
         let (folder, mut image, partitions) = filled();
         partitions.checkpoint().expect("notes");
         drop(partitions);
         let other = BrokerId::new(2).expect("not negative");
         let (replicas, isr) = (vec![other, me()], [other].into_iter().chain(is_in_sync.then(me)).collect());
-        let coming = controller::Partition { replicas, isr, adding: vec![me()], leader: Some(other), ..controller::Partition::default() };
+        let coming = controller::Partition {
+            replicas,
+            isr,
+            adding: vec![me()],
+            leader: is_led.then_some(other),
+            ..controller::Partition::default()
+        };
         image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: coming });
         let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
         let wanted = Wanted { image: &image, layers: Layers { node: &none, cluster: &none, fixed: &node }, clock: &SystemClock::default() };
         let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
         assert_eq!(partitions.open(&wanted).expect("opens"), [], "nothing is lost");
-        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync}");
+        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync} {is_led}");
     }
 }

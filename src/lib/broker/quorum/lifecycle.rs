@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::controller::{BrokerLife, Command, Logs, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
-use crate::types::BrokerEpoch;
+use crate::types::{BrokerEpoch, BrokerId};
 
 use super::super::disk::DiskState;
 use super::super::metadata::MetadataError;
@@ -183,25 +183,26 @@ async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
     loop {
         tokio::time::sleep(step).await;
         if SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1 {
-            note_cut_off(node, may_be_outvoted(node));
+            // Dead are those whose sockets refuse.
+            note_cut_off(node, may_be_outvoted(node, |id| !node.peers.is_dead(id)));
         }
     }
 }
 
 impl Node {
-    /// Whether this node knows all that was decided until a session ago. One that was cut off or stood still must not delete by the settings that it
-    /// has: when it leads, all replicas follow it to its start.
+    /// Whether this node knows all that was decided until a session and a heartbeat ago. One that was cut off or stood still must not delete by the
+    /// settings that it has: when it leads, all replicas follow it to its start. That others are dead says nothing: they may be back unseen.
     pub fn is_up_to_date(&self) -> bool {
         let answered = *self.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answered.is_some_and(|(recent_until, index)| Instant::now() <= recent_until && index <= self.metadata.applied())
-            || !may_be_outvoted(self)
+        let has_heard = answered.is_some_and(|(recent_until, index)| Instant::now() <= recent_until && index <= self.metadata.applied());
+        has_heard || !may_be_outvoted(self, |_| true)
     }
 }
 
-/// Whether the voters that may live are a quorum without this node. Dead are those whose sockets refuse.
-fn may_be_outvoted(node: &Node) -> bool {
+/// Whether the voters that may live are a quorum without this node.
+fn may_be_outvoted(node: &Node, may_live: impl Fn(BrokerId) -> bool) -> bool {
     let voters = node.quorum.roles.members().voters;
-    let others = voters.iter().filter(|id| **id != node.id() && !node.peers.is_dead(**id)).count();
+    let others = voters.iter().filter(|id| **id != node.id() && may_live(**id)).count();
     voters.len() / 2 < others
 }
 
