@@ -6,6 +6,16 @@
 //! Produce requests that lie there one behind the other are written together. Where only the answer waits, for replicas or the disk, and
 //! the records are in the log, the next Produce is begun meanwhile: what a client sends one behind the other is replicated together.
 
+pub(super) mod accept;
+mod gaps;
+mod line;
+pub(super) mod login;
+pub(super) mod outbox;
+mod presence;
+pub(super) mod request_memory;
+pub(super) mod tls;
+pub(super) mod turn;
+
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -21,15 +31,14 @@ use tokio::time::Instant;
 
 use super::context::Context;
 use super::dispatch::{self, Begun, Close, Later};
-use super::line::Line;
-use super::login;
 use super::node::Node;
-use super::outbox::{self, Answers, Outbox, Sent};
-use super::presence::{Absent, Presence};
-use super::request_memory::Share;
-use super::turn::{Turn, Unwritten};
 use crate::client::peer::Gate;
 use crate::types::{BrokerId, limits};
+use line::Line;
+use outbox::{Answers, Outbox, Sent};
+use presence::{Absent, Presence};
+use request_memory::Share;
+use turn::{Turn, Unwritten};
 
 /// The least room that a read gets.
 const READ_BYTES_MIN: usize = 8 << 10;

@@ -14,12 +14,12 @@ use crate::wire::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
 use crate::wire::codec::{Reader, Wire};
 use crate::wire::header::RequestHeader;
 
+use super::connection::outbox::Answers;
+use super::connection::turn::Turn;
 use super::context::Context;
 use super::handlers::*;
 use super::monitor::{Asked, Meter};
-use super::outbox::Answers;
 use super::quotas::{Answered, Quotas};
-use super::turn::Turn;
 
 mod forward;
 mod inside;

@@ -14,10 +14,10 @@ use crate::controller::{Broker, ClusterImage, Resource, Topic};
 use crate::log::{DataFolder, FolderError, FolderMeta};
 use crate::types::{BrokerId, Uuid};
 
+use super::connection::tls::security_protocol;
 use super::node::Node;
 use super::quorum::has_log;
 use super::server::{ClusterConfig, ServerConfig};
-use super::tls::security_protocol;
 
 /// Where a klog of before kept the metadata.
 const OLD_LOG: &str = "klog-metadata.log";

@@ -7,6 +7,8 @@ use crate::controller::ClusterImage;
 use crate::log::DataFolder;
 use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
 
+use super::connection::request_memory::RequestMemory;
+use super::connection::tls::Tls;
 use super::disk::Disk;
 use super::flushes::Flushes;
 use super::groups::GroupCoordinators;
@@ -18,13 +20,11 @@ use super::peers::Peers;
 use super::producer_ids::ProducerIds;
 use super::quorum::{Parts, QuorumHandle};
 use super::quotas::Quotas;
-use super::request_memory::RequestMemory;
 use super::rights::authorizer_of;
 use super::server::{ServerConfig, StartError};
 use super::sessions::FetchSessions;
 use super::tasks::Tasks;
 use super::threads::Threads;
-use super::tls::Tls;
 use super::txn::TxnCoordinators;
 
 /// A running node. Handlers reach it through [`super::Context::node`].

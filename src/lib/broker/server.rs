@@ -17,11 +17,11 @@ use crate::os::{accept_unpaced, inherited_listener};
 use crate::raft::RaftError;
 use crate::types::BrokerId;
 
-use super::accept::{Connections, accept};
 use super::background;
+use super::connection::accept::{Connections, accept};
+use super::connection::login::{self, FirstUser};
 use super::context::Context;
 use super::groups;
-use super::login::{self, FirstUser};
 use super::metadata::MetadataError;
 use super::monitor::{self, Meter};
 use super::node::Node;

@@ -16,9 +16,9 @@ use crate::types::{BrokerId, Uuid};
 use crate::wire::api::ApiKey;
 use crate::wire::api::k30002_forward::{ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER};
 
+use super::super::connection::outbox::Answers;
 use super::super::context::Context;
 use super::super::metadata::random_id;
-use super::super::outbox::Answers;
 use super::{Begun, Close};
 
 /// How long a request goes on looking for a controller before it is answered that there is none.

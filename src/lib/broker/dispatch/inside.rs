@@ -11,8 +11,8 @@ use crate::wire::api::k30002_forward::ForwardRequest;
 use crate::wire::api::k30003_faults::{FaultsRequest, FaultsResponse};
 use crate::wire::codec::Wire;
 
+use super::super::connection::outbox::Answers;
 use super::super::context::Context;
-use super::super::outbox::Answers;
 use super::super::quorum::{DriverAsk, answer_control};
 use super::{Answer, Begun, Close, Decoding, Place, forward};
 

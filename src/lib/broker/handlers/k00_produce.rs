@@ -18,13 +18,13 @@ use crate::wire::api::k00_produce::{
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, ProducerStamp};
 
+use super::super::connection::turn::Turn;
 use super::super::context::Context;
 use super::super::dispatch::{Answer, Close, Outcome, Resumed, Step};
 use super::super::partition::{Partition, WriteError, Written};
 use super::super::partitions::Topic;
 use super::super::rights::On;
 use super::super::to_wire;
-use super::super::turn::Turn;
 use super::super::txn::InTxn;
 use super::{elsewhere, leader_endpoints};
 

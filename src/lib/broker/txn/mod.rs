@@ -4,7 +4,9 @@
 mod asking;
 mod coordinator;
 mod gathered;
+mod mark;
 mod markers;
+mod verify;
 
 use std::sync::Arc;
 

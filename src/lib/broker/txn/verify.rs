@@ -8,10 +8,10 @@ use crate::types::{Clock as _, TopicPartition};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
 
-use super::node::Node;
-use super::partition::Partition;
-use super::to_wire;
-use super::txn::InTxn;
+use super::super::node::Node;
+use super::super::partition::Partition;
+use super::super::to_wire;
+use super::InTxn;
 
 impl Node {
     /// Asks for proof that one producer's transaction may write to these partitions, which this node leads. A transaction's coordinator is asked

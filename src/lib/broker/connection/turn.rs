@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use super::super::partition::Partition;
 use super::gaps::Gaps;
-use super::partition::Partition;
 
 /// The disk refused what it had room for.
 pub struct Unwritten;

@@ -14,11 +14,11 @@ use crate::wire::api::k27_write_txn_markers::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::flushes::Flushing;
-use super::groups::OFFSETS_TOPIC;
-use super::node::Node;
-use super::partition::{Partition, Written};
-use super::to_wire;
+use super::super::flushes::Flushing;
+use super::super::groups::OFFSETS_TOPIC;
+use super::super::node::Node;
+use super::super::partition::{Partition, Written};
+use super::super::to_wire;
 
 /// The first `transaction.version` in which each transaction has an epoch of its own (KIP-890).
 const EPOCH_RAISING_VERSION: i8 = 2;

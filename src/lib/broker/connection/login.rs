@@ -19,12 +19,12 @@ use crate::wire::codec::{Reader, Wire};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
-use super::context::Context;
-use super::dispatch::{self, Begun, Close};
+use super::super::context::Context;
+use super::super::dispatch::{self, Begun, Close};
+use super::super::node::Node;
+use super::super::server::StartError;
 use super::line::Line;
-use super::node::Node;
 use super::outbox::{Outbox, Sent};
-use super::server::StartError;
 use super::turn::Turn;
 
 /// How long a login may take.

@@ -13,8 +13,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
-use super::connection;
-use super::node::Node;
+use super::super::node::Node;
 use crate::config::BrokerConfig;
 
 /// How long accepting rests after the system refused another socket, or when there are as many as there may be.
@@ -170,7 +169,7 @@ fn begin(node: &Arc<Node>, connections: &Arc<Connections>, stream: TcpStream, pe
             // Closed at once, it would be back at once.
             return tokio::time::sleep(early).await;
         }
-        connection::serve(serving, stream, peer, local).await;
+        super::serve(serving, stream, peer, local).await;
         drop(entry);
     });
 }

@@ -13,8 +13,8 @@ use crate::access::{SubjectRules, subject_of};
 use crate::client::security::{authorities, bad, certificate_and_key, provider};
 use crate::config::Settings;
 
+use super::super::notices::{Notice, Notices};
 use super::line::Line;
-use super::notices::{Notice, Notices};
 
 /// How long a client may take to agree on TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
