@@ -25,7 +25,10 @@ pub struct CopyAsk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderSaid {
     /// Records from there on, or none yet.
-    Records,
+    Records {
+        /// Where the leader's log begins.
+        start: Offset,
+    },
     /// The follower's last epoch ended earlier, or was never there.
     Diverging {
         /// The largest epoch that both may have; `None` where the leader has none.
@@ -34,6 +37,8 @@ pub enum LeaderSaid {
         end: Offset,
         /// What the follower's own log says of that epoch: the largest one not above it, and its end.
         own: Option<(LeaderEpoch, Offset)>,
+        /// Where the leader's log begins.
+        start: Offset,
     },
     /// The offset lies outside of the leader's log.
     OutOfRange,
@@ -76,15 +81,23 @@ impl Replica {
 
     /// What an answer means for this log, whose last record is of `last_epoch` by now. The log may be as long as it was when the question was
     /// asked, and not be the same: it was cut, and copied from another leader.
-    pub fn copied(&self, asked: &CopyAsk, last_epoch: Option<LeaderEpoch>, said: LeaderSaid) -> Todo {
+    /// `has_open`: whether a transaction is open in it.
+    pub fn copied(&self, asked: &CopyAsk, last_epoch: Option<LeaderEpoch>, has_open: bool, said: LeaderSaid) -> Todo {
         if self.copy_ask(last_epoch) != Some(*asked) {
             return Todo::Nothing;
         }
+        // A leader knows no epochs below its start, so it takes any log for its own up to there. One whose end may be another leader's alone
+        // begins anew: it would never hear how a transaction has ended there.
+        let is_unchecked = |end: Offset, start: Offset| self.high_watermark.get() < end && end <= start;
+        let is_of_earlier_leader = last_epoch.is_some_and(|last| last < asked.leader_epoch);
         match said {
-            LeaderSaid::Records => Todo::Append,
-            LeaderSaid::Diverging { epoch, end, own } => match self.common_end(epoch, end, own) {
+            // That costs what the log knows of producers, so where nothing has to be cut it is done only for a transaction that is open.
+            LeaderSaid::Records { start } if has_open && is_of_earlier_leader && is_unchecked(self.log_end, start) => Todo::StartAt(start),
+            LeaderSaid::Records { .. } => Todo::Append,
+            LeaderSaid::Diverging { epoch, end, own, start } => match self.common_end(epoch, end, own) {
                 // Nothing to cut is no answer to that question.
                 cut if cut == self.log_end => Todo::Rest,
+                cut if is_unchecked(cut, start) => Todo::StartAt(start),
                 cut => Todo::CutTo(cut),
             },
             LeaderSaid::OutOfRange => Todo::AskRange,
@@ -93,18 +106,6 @@ impl Replica {
             LeaderSaid::Range { start, .. } if self.log_end < start => Todo::StartAt(start),
             LeaderSaid::Range { .. } | LeaderSaid::NotNow | LeaderSaid::Failed => Todo::Rest,
         }
-    }
-
-    /// What is to be done in place of `todo` where the leader's log begins at `start`. A leader knows no epochs below that, so it takes any log for
-    /// its own up to there. One whose end may be another leader's alone begins anew: it would never hear how a transaction has ended there.
-    /// That costs what it knows of producers, so where nothing has to be cut it is done only for a transaction that is open (`has_open`).
-    pub fn unless_trimmed(&self, todo: Todo, asked: &CopyAsk, start: Offset, has_open: bool) -> Todo {
-        let kept = match todo {
-            Todo::CutTo(to) => to,
-            Todo::Append if has_open && asked.last_epoch.is_some_and(|last| last < asked.leader_epoch) => self.log_end,
-            Todo::Append | Todo::Nothing | Todo::StartAt(_) | Todo::AskRange | Todo::Rest => return todo,
-        };
-        if self.high_watermark.get() < kept && kept <= start { Todo::StartAt(start) } else { todo }
     }
 
     /// Up to where this log may be the leader's (Kafka's `AbstractFetcherThread.getOffsetTruncationState`). Where the leader names an epoch

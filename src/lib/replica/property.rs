@@ -1,5 +1,5 @@
 //! Three replicas of one partition and a controller, with everything that lies between them: late images, lost answers, proposals that arrive
-//! after their repetition, nodes that die and come back. Whatever the order, nothing acknowledged is lost (I1), logs agree up to the high
+//! after their repetition, nodes that die and come back, logs that are trimmed. Whatever the order, nothing acknowledged is lost (I1), logs agree up to the high
 //! watermark (I2), which never falls (I3), and an acknowledged record is on `min.insync.replicas` nodes (I7).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,32 +25,47 @@ fn index(at: Offset) -> usize {
     usize::try_from(at.get()).expect("small")
 }
 
-/// The records of a log: their epochs and values.
+/// The records of a log: their epochs and values. Those below its start stay, for a log remembers what they did to producers and transactions.
 #[derive(Default)]
-struct Log(Vec<Entry>);
+struct Log {
+    /// `None` below where it was begun anew.
+    entries: Vec<Option<Entry>>,
+    start: Offset,
+}
 
 impl Log {
     fn end(&self) -> Offset {
-        offset(self.0.len())
+        offset(self.entries.len())
+    }
+    /// Whether it has that record, or has deleted whatever was there.
+    fn holds(&self, place: usize, entry: Entry) -> bool {
+        self.entries.get(place).is_some_and(|known| known.is_none_or(|known| known == entry))
+    }
+    /// The epochs that `log/` knows, each with an offset: from the start on, or the last one where no record is left.
+    fn epochs(&self) -> impl DoubleEndedIterator<Item = (LeaderEpoch, Offset)> {
+        let known = self.entries.iter().enumerate().skip(index(self.start).min(self.entries.len().saturating_sub(1)));
+        known.filter_map(|(place, entry)| Some((entry.as_ref()?.0, offset(place).max(self.start))))
     }
     fn latest(&self) -> Option<LeaderEpoch> {
-        self.0.last().map(|(epoch, _)| *epoch)
+        self.epochs().next_back().map(|(epoch, _)| epoch)
     }
     /// As `log/` has it: the largest epoch not above `asked`, and where the next one begins.
     fn end_of(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         if self.latest()? == asked {
             return Some((asked, self.end()));
         }
-        let next = self.0.iter().position(|(epoch, _)| asked < *epoch)?;
-        let floor = next.checked_sub(1).map_or(asked, |last| self.0[last].0);
-        Some((floor, offset(next)))
+        let (_, next) = self.epochs().find(|(epoch, _)| asked < *epoch)?;
+        Some((self.epochs().rfind(|(epoch, _)| *epoch <= asked).map_or(asked, |(floor, _)| floor), next))
+    }
+    fn start_at(&mut self, start: Offset) {
+        *self = Log { entries: vec![None; index(start)], start };
     }
 }
 
 /// What a follower's fetch has come to.
 enum Fetch {
     Asked(CopyAsk),
-    Answered(CopyAsk, LeaderSaid, Vec<Entry>, Offset),
+    Answered(CopyAsk, LeaderSaid, Vec<Option<Entry>>, Offset),
 }
 
 struct Node {
@@ -152,7 +167,8 @@ impl World {
         let from = self.nodes[at].id;
         for effect in out {
             match effect {
-                Effect::HighWatermarkMoved(_) | Effect::RaiseStart(_) | Effect::LowWatermarkMoved => (),
+                Effect::HighWatermarkMoved(_) | Effect::LowWatermarkMoved => (),
+                Effect::RaiseStart(start) => self.nodes[at].log.start = start.max(self.nodes[at].log.start),
                 Effect::Complete { ticket, outcome } => self.complete(at, ticket, outcome),
                 Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
                     self.proposals.push(Sent { from, leader_epoch, partition_epoch, isr, awaited: true });
@@ -167,7 +183,7 @@ impl World {
             return;
         }
         let place = index(upto) - 1;
-        let holders = self.nodes.iter().filter(|node| node.log.0.get(place) == Some(&entry)).count();
+        let holders = self.nodes.iter().filter(|node| node.log.holds(place, entry)).count();
         assert!(MIN_IN_SYNC as usize <= holders, "I7: acknowledged with {holders} copies");
         self.acked.insert(place, entry);
     }
@@ -178,7 +194,7 @@ impl World {
         let Ok(epoch) = replica.admit(acks) else { return };
         self.values += 1;
         let entry = (epoch, self.values);
-        self.nodes[at].log.0.push(entry);
+        self.nodes[at].log.entries.push(Some(entry));
         let end = self.nodes[at].log.end();
         self.step(at, Event::Appended { end });
         if acks == Acks::All {
@@ -186,6 +202,13 @@ impl World {
             self.nodes[at].waiting.insert(ticket, (end, entry));
             self.step(at, Event::Await { ticket, upto: end, epoch, deadline });
         }
+    }
+
+    /// A leader deletes what is committed, or some of it.
+    fn trim(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        let Some(mark) = node.replica.as_ref().filter(|replica| replica.is_leader()).map(Replica::high_watermark) else { return };
+        node.log.start = node.log.start.max(offset(index(mark).saturating_sub(self.random.usize(..3))));
     }
 
     /// One leg of a follower's fetch: out, at the leader, back.
@@ -202,7 +225,7 @@ impl World {
         }
     }
 
-    fn fetched(&mut self, by: usize, ask: CopyAsk) -> (LeaderSaid, Vec<Entry>, Offset) {
+    fn fetched(&mut self, by: usize, ask: CopyAsk) -> (LeaderSaid, Vec<Option<Entry>>, Offset) {
         let (id, registration, leader) = (self.nodes[by].id, self.nodes[by].registration, self.at(ask.leader));
         let node = &self.nodes[leader];
         let none = |said| (said, Vec::new(), Offset::ZERO);
@@ -210,52 +233,58 @@ impl World {
         if replica.follower(id, Some(registration)).is_err() || replica.lead(Some(ask.leader_epoch)).is_err() {
             return none(LeaderSaid::NotNow);
         }
+        let start = node.log.start;
         if let Some(asked) = ask.last_epoch {
             let Some((epoch, end)) = replica.end_of_epoch(asked, node.log.latest(), node.log.end_of(asked)) else {
                 return none(LeaderSaid::OutOfRange);
             };
             if epoch < asked || end < ask.from {
-                return none(LeaderSaid::Diverging { epoch: Some(epoch), end, own: None });
+                return none(LeaderSaid::Diverging { epoch: Some(epoch), end, own: None, start });
             }
         }
-        if node.log.end() < ask.from {
+        if ask.from < start || node.log.end() < ask.from {
             return none(LeaderSaid::OutOfRange);
         }
         self.step(leader, Event::Fetched { by: id, broker_epoch: Some(registration), start: None, end: ask.from });
         let most = self.random.usize(1..4);
         let node = &self.nodes[leader];
         let mark = node.replica.as_ref().map_or(Offset::ZERO, Replica::high_watermark);
-        (LeaderSaid::Records, node.log.0.iter().skip(index(ask.from)).take(most).copied().collect(), mark)
+        (LeaderSaid::Records { start }, node.log.entries.iter().skip(index(ask.from)).take(most).copied().collect(), mark)
     }
 
-    fn copied(&mut self, at: usize, ask: CopyAsk, mut said: LeaderSaid, records: Vec<Entry>, mark: Offset) {
+    fn copied(&mut self, at: usize, ask: CopyAsk, mut said: LeaderSaid, records: Vec<Option<Entry>>, mark: Offset) {
         let node = &mut self.nodes[at];
         if let LeaderSaid::Diverging { epoch: Some(epoch), own, .. } = &mut said {
             *own = node.log.end_of(*epoch);
         }
         let Some(replica) = &node.replica else { return };
-        match replica.copied(&ask, node.log.latest(), said) {
+        // Any record may be one of a transaction that is open.
+        match replica.copied(&ask, node.log.latest(), true, said) {
             Todo::Nothing | Todo::Rest => (),
             Todo::Append => {
-                node.log.0.extend(records);
+                let LeaderSaid::Records { start } = said else { panic!("{said:?} has nothing to append") };
+                node.log.entries.extend(records);
                 let end = node.log.end();
                 self.step(at, Event::Appended { end });
-                self.step(at, Event::Learned { high_watermark: mark, start: Offset::ZERO });
+                self.step(at, Event::Learned { high_watermark: mark, start });
             }
-            Todo::CutTo(to) => {
-                node.log.0.truncate(index(to));
-                let end = node.log.end();
-                self.step(at, Event::Cut { start: Offset::ZERO, end });
+            Todo::CutTo(end) if node.log.start <= end => {
+                node.log.entries.truncate(index(end));
+                let start = node.log.start;
+                self.step(at, Event::Cut { start, end });
+            }
+            Todo::CutTo(start) | Todo::StartAt(start) => {
+                node.log.start_at(start);
+                self.step(at, Event::Cut { start, end: start });
             }
             Todo::AskRange => {
                 let leader = &self.nodes[self.at(ask.leader)];
-                let range = LeaderSaid::Range { start: Offset::ZERO, end: leader.log.end() };
+                let range = LeaderSaid::Range { start: leader.log.start, end: leader.log.end() };
                 let leads = leader.replica.as_ref().is_some_and(|leader| leader.lead(Some(ask.leader_epoch)).is_ok());
                 if leads {
                     self.copied(at, ask, range, Vec::new(), mark);
                 }
             }
-            Todo::StartAt(_) => unreachable!("no log here begins later than at 0"),
         }
     }
 
@@ -337,7 +366,7 @@ impl World {
         let (assignment, seen, now) = (self.present().clone(), self.history.len(), self.now);
         let rules = ReplicaRules { min_in_sync: MIN_IN_SYNC, lag_ms_max: self.lag_ms };
         let node = &mut self.nodes[at];
-        let marks = LogMarks { start: Offset::ZERO, high_watermark: node.noted, end: node.log.end() };
+        let marks = LogMarks { start: node.log.start, high_watermark: node.noted, end: node.log.end() };
         node.registration = registration;
         node.replica = Some(Replica::new(node.id, now, assignment, rules, marks));
         node.seen = seen;
@@ -383,6 +412,7 @@ impl World {
             90..93 if !self.proposals.is_empty() => self.give_up(),
             93..95 => self.die(at),
             95..98 => self.come_back(at),
+            98 => self.trim(at),
             _ => {
                 let mark = self.nodes[at].replica.as_ref().map(Replica::high_watermark);
                 self.nodes[at].noted = mark.unwrap_or(self.nodes[at].noted);
@@ -401,14 +431,15 @@ impl World {
                 let before = self.marks.insert(epoch, mark).unwrap_or_default();
                 assert!(before <= mark, "I3: the mark of epoch {epoch} fell from {before} to {mark}");
                 for (place, entry) in self.acked.iter().filter(|_| Some(&epoch) == self.marks.keys().max()) {
-                    assert_eq!(node.log.0.get(*place), Some(entry), "I1: a leader lacks what was acknowledged");
+                    assert!(node.log.holds(*place, *entry), "I1: a leader lacks what was acknowledged");
                 }
             }
             for other in &self.nodes {
                 let common = mark.min(other.replica.as_ref().map_or(Offset::ZERO, Replica::high_watermark));
-                assert_eq!(node.log.0[..index(common)], other.log.0[..index(common)], "I2: logs differ below the mark");
+                let agrees = |place: usize| node.log.entries[place].is_none_or(|entry| other.log.holds(place, entry));
+                assert!((0..index(common)).all(agrees), "I2: logs differ below the mark");
             }
-            assert!(node.log.0.windows(2).all(|pair| pair[0].0 <= pair[1].0), "I5: epochs never decrease");
+            assert!(node.log.entries.iter().flatten().is_sorted_by_key(|(epoch, _)| epoch), "I5: epochs never decrease");
         }
     }
 
@@ -432,12 +463,16 @@ impl World {
         let replica = self.nodes[self.at(leader)].replica.as_ref().expect("all are there");
         assert_eq!(self.present().isr.len(), NODES.len(), "I9: the ISR is full again");
         assert_eq!(replica.high_watermark(), self.nodes[self.at(leader)].log.end(), "I9: everything is committed");
-        assert!(self.nodes.iter().all(|node| node.log.0 == self.nodes[self.at(leader)].log.0), "all logs are one");
+        let whole = &self.nodes[self.at(leader)].log;
+        for Node { log, .. } in &self.nodes {
+            assert!(whole.start <= log.start, "what the leader deleted is gone everywhere");
+            assert_eq!(log.entries[index(log.start)..], whole.entries[index(log.start)..], "all logs are one");
+        }
     }
 }
 
 proptest! {
-    #![proptest_config(proptest::test_runner::Config { cases: 200, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+    #![proptest_config(proptest::test_runner::Config { cases: 1000, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
     #[test]
     fn nothing_acknowledged_is_lost(seed in any::<u64>()) {
         let mut world = World::new(seed);

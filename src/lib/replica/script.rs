@@ -236,9 +236,7 @@ impl Stage {
             "said" => {
                 let asked = self.asked.expect("asked before");
                 let last_epoch = named("last").map_or(asked.last_epoch, |text| Some(epoch(text)));
-                let todo = replica.copied(&asked, last_epoch, heard(words));
-                let (start, has_open) = (named("start").map_or(Offset::ZERO, offset), named("open").is_some());
-                format!("{:?}", replica.unless_trimmed(todo, &asked, start, has_open)).to_lowercase()
+                format!("{:?}", replica.copied(&asked, last_epoch, named("open").is_some(), heard(words))).to_lowercase()
             }
             other => panic!("no command {other}"),
         };
@@ -275,8 +273,9 @@ fn said<T: Debug>(outcome: &Result<T, Refusal>) -> String {
 }
 
 fn heard(words: &Words<'_>) -> LeaderSaid {
+    let start = words.maybe("start").map_or(Offset::ZERO, offset);
     match words.at(1) {
-        "records" => LeaderSaid::Records,
+        "records" => LeaderSaid::Records { start },
         "outside" => LeaderSaid::OutOfRange,
         "range" => LeaderSaid::Range { start: offset(words.at(2)), end: offset(words.at(3)) },
         "notnow" => LeaderSaid::NotNow,
@@ -285,6 +284,7 @@ fn heard(words: &Words<'_>) -> LeaderSaid {
             epoch: Some(words.at(2)).filter(|text| *text != "-").map(epoch),
             end: offset(words.at(3)),
             own: words.maybe("own").map(epoch_end),
+            start,
         },
         other => panic!("a leader does not say {other}"),
     }

@@ -16,7 +16,7 @@ use crate::wire::records::BatchMut;
 #[derive(Clone, Debug)]
 pub enum Said {
     Records { bytes: Bytes, high_watermark: Offset, start: Offset },
-    Diverging { epoch: Option<LeaderEpoch>, end: Offset },
+    Diverging { epoch: Option<LeaderEpoch>, end: Offset, start: Offset },
     OutOfRange,
     Range { start: Offset, end: Offset },
     NotNow,
@@ -167,7 +167,7 @@ impl Part {
                 return Said::NotNow;
             };
             if known.0 < asked || known.1 < ask.from {
-                return Said::Diverging { epoch: Some(known.0), end: known.1 };
+                return Said::Diverging { epoch: Some(known.0), end: known.1, start: self.log.start() };
             }
         }
         if ask.from < self.log.start() || self.log.end() < ask.from {
@@ -187,15 +187,15 @@ impl Part {
     /// Takes a leader's answer.
     pub fn copied(&mut self, now: Tick, asked: &CopyAsk, said: &Said, out: &mut Vec<Effect>) -> Next {
         let heard = match said {
-            Said::Records { .. } => LeaderSaid::Records,
-            Said::Diverging { epoch, end } => {
-                LeaderSaid::Diverging { epoch: *epoch, end: *end, own: epoch.and_then(|epoch| self.log.end_of_epoch(epoch)) }
+            Said::Records { start, .. } => LeaderSaid::Records { start: *start },
+            Said::Diverging { epoch, end, start } => {
+                LeaderSaid::Diverging { epoch: *epoch, end: *end, own: epoch.and_then(|epoch| self.log.end_of_epoch(epoch)), start: *start }
             }
             Said::OutOfRange => LeaderSaid::OutOfRange,
             Said::Range { start, end } => LeaderSaid::Range { start: *start, end: *end },
             Said::NotNow => LeaderSaid::NotNow,
         };
-        match self.replica.copied(asked, self.log.latest_epoch(), heard) {
+        match self.replica.copied(asked, self.log.latest_epoch(), self.log.first_unstable(self.log.end()).is_some(), heard) {
             Todo::Nothing => Next::AskOn,
             Todo::Append => {
                 let Said::Records { bytes, high_watermark, start } = said else { return Next::AskOn };

@@ -90,9 +90,9 @@ impl Partition {
         let state = &mut *guard;
         let log = state.log.as_mut().ok_or(CopyError::Gone)?;
         let said = match heard {
-            Heard::Records { .. } => LeaderSaid::Records,
-            Heard::Diverging { epoch, end, .. } => {
-                LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)) }
+            Heard::Records { log_start, .. } => LeaderSaid::Records { start: log_start },
+            Heard::Diverging { epoch, end, log_start } => {
+                LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)), start: log_start }
             }
             Heard::OutOfRange => LeaderSaid::OutOfRange,
             Heard::Range { start, end } => LeaderSaid::Range { start, end },
@@ -100,11 +100,8 @@ impl Partition {
             Heard::Failed => LeaderSaid::Failed,
         };
         let committed = state.replica.high_watermark();
-        let mut todo = state.replica.copied(asked, log.latest_epoch(), said);
-        if let Heard::Records { log_start, .. } | Heard::Diverging { log_start, .. } = heard {
-            todo = state.replica.unless_trimmed(todo, asked, log_start, log.first_unstable(log.end()).is_some());
-        }
-        let moved_back = match todo {
+        let has_open = log.first_unstable(log.end()).is_some();
+        let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
             Todo::Rest => return Ok(Copied::Rest),
