@@ -2,7 +2,7 @@
 
 use super::event::{Ending, Replied, TxnError};
 use super::state::{Decision, Producer, Protocol, Txn, TxnState};
-use crate::types::{ProducerEpoch, ProducerId, WallMs};
+use crate::types::{ProducerId, WallMs};
 
 /// A client ends its transaction, and keeps its epoch (EndTxn up to version 4).
 pub(super) fn end(txn: &Txn, producer: Producer, ending: Ending, now: WallMs) -> Decision {
@@ -29,7 +29,7 @@ pub(super) fn end(txn: &Txn, producer: Producer, ending: Ending, now: WallMs) ->
 /// | CompleteCommit | invalid | another epoch | the same answer | invalid |
 pub(super) fn end_and_bump(txn: &Txn, producer: Producer, ending: Ending, fresh: Option<ProducerId>, now: WallMs) -> Decision {
     if let TxnState::Prepared(before) | TxnState::Complete(before) = txn.state
-        && txn.was(producer)
+        && txn.was_until_end(producer)
     {
         return if before == ending { Decision::Answer(Ok(Replied::Producer(txn.client()))) } else { TxnError::InvalidState.into() };
     }
@@ -59,15 +59,15 @@ fn bump(txn: &Txn, fresh: Option<ProducerId>) -> Result<Txn, TxnError> {
         (true, None) => return Err(TxnError::ProducerIdNeeded),
     };
     let producer = txn.producer.next().ok_or(TxnError::Fenced)?;
-    Ok(Txn { producer, next_id, last_epoch: Some(txn.producer.epoch), protocol: Protocol::V2, ..txn.clone() })
+    Ok(Txn { producer, next_id, protocol: Protocol::V2, ..txn.clone() })
 }
 
 /// Aborts a transaction against its producer's will: it took too long, or a successor is there. The markers' epoch shuts the producer out.
 pub(super) fn fence(txn: &Txn, now: WallMs) -> Txn {
-    let abort = Txn { last_epoch: Some(txn.producer.epoch), ..txn.to(TxnState::Prepared(Ending::Abort), now) };
+    let abort = txn.to(TxnState::Prepared(Ending::Abort), now);
     match txn.producer.next() {
         Some(producer) => Txn { producer, protocol: Protocol::V2, ..abort },
         // Only a client that got an epoch that it should not have has none left.
-        None => Txn { protocol: Protocol::V1, last_epoch: None::<ProducerEpoch>, ..abort },
+        None => Txn { protocol: Protocol::V1, ..abort },
     }
 }

@@ -28,18 +28,20 @@ pub(super) fn init(txn: Option<&Txn>, ask: &Init, now: WallMs) -> Decision {
 
 /// Whether `known` is the producer itself, or was it before an answer that it may not have got.
 fn goes_on(txn: &Txn, known: Producer) -> bool {
-    known == txn.client() || (txn.was(known) && txn.last_epoch == Some(known.epoch))
+    known == txn.client() || txn.was_until_end(known) || txn.was_until_init(known)
 }
 
 fn renew(txn: &Txn, ask: &Init, now: WallMs) -> Decision {
-    let empty = Txn { timeout_ms: ask.timeout_ms, partitions: BTreeSet::new(), started_at: None, ..txn.to(TxnState::Empty, now) };
+    let last_epoch = ask.known.map(|known| known.epoch);
+    let empty =
+        Txn { last_epoch, timeout_ms: ask.timeout_ms, partitions: BTreeSet::new(), started_at: None, ..txn.to(TxnState::Empty, now) };
     if ask.known.is_some_and(|known| known != txn.producer) {
         // It asks again: it has its new epoch already, and nobody else can have got it.
         return change(Txn { previous_id: txn.previous_id, ..empty });
     }
     let producer = if txn.producer.is_exhausted() { ask.fresh.map(Producer::first) } else { txn.producer.next() };
     match producer {
-        Some(producer) => change(Txn { producer, last_epoch: ask.known.map(|known| known.epoch), ..empty }),
+        Some(producer) => change(Txn { producer, ..empty }),
         None => TxnError::ProducerIdNeeded.into(),
     }
 }

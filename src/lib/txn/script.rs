@@ -161,7 +161,10 @@ impl Stage {
     fn restart(&mut self) {
         self.transactions = Transactions::new(self.rules.clone());
         self.marking.clear();
-        self.log.iter().for_each(|record| self.transactions.replay(record.clone()));
+        // Through their bytes, which do not hold all.
+        for (key, value) in self.log.iter().map(super::layout::encode) {
+            self.transactions.replay(super::layout::decode(&key, value.as_ref()).expect("well-formed").expect("known"));
+        }
         let mut out = vec![];
         self.transactions.replayed(&mut out);
         self.carry_out(out);

@@ -82,7 +82,7 @@ impl TxnState {
 pub struct Txn {
     /// Who writes; while the end is being told to the partitions, as the markers name it.
     pub producer: Producer,
-    /// The epoch that the same client had before, with which it may ask again for what it was not told. In memory alone.
+    /// The epoch that the same client had before its last init, with which it may ask again for what it was not told. In memory alone.
     pub last_epoch: Option<ProducerEpoch>,
     /// The producer id before the last change.
     pub previous_id: ProducerId,
@@ -125,8 +125,19 @@ impl Txn {
         }
     }
 
-    /// Whether the client was `producer` until the end of its last transaction gave it another epoch: it asks again.
-    pub(super) fn was(&self, producer: Producer) -> bool {
+    /// Whether the client was `producer` until the end of its last transaction gave it another epoch. Where the end kept the epoch, who is one
+    /// behind was replaced.
+    pub(super) fn was_until_end(&self, producer: Producer) -> bool {
+        matches!(self.state, TxnState::Prepared(_) | TxnState::Complete(_)) && self.protocol == Protocol::V2 && self.follows(producer)
+    }
+
+    /// Whether the client was `producer` until it asked for another epoch.
+    pub(super) fn was_until_init(&self, producer: Producer) -> bool {
+        self.last_epoch == Some(producer.epoch) && self.follows(producer)
+    }
+
+    /// Whether the client is the next after `producer`.
+    fn follows(&self, producer: Producer) -> bool {
         let client = self.client();
         match client.id == producer.id {
             // Nobody may go on with the last epoch: who was fenced with it has to begin anew.
