@@ -203,7 +203,7 @@ impl Log {
             self.active_mut().write_indexes(&folder, false).map_err(failed)?;
         }
         self.producers.expire(now, self.config.producer_expiry_ms);
-        if self.start < self.end { self.take_snapshot().map_err(failed) } else { Ok(()) }
+        if self.first_base() < self.end { self.take_snapshot().map_err(failed) } else { Ok(()) }
     }
 }
 

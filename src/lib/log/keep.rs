@@ -206,7 +206,7 @@ impl Log {
             paths.extend(others.into_iter().filter_map(|kind| set_aside(kind.path(&self.folder, segment.base)).ok().flatten()));
         }
         self.segments.drain(..gone);
-        let start = self.segments.first().map_or(self.end, |first| first.base);
+        let start = self.first_base();
         self.start = self.start.max(start);
         self.recovery_point = self.recovery_point.max(self.start);
         self.sealed_end = self.sealed_end.max(start);
@@ -247,7 +247,7 @@ impl Log {
         if self.end <= to && self.cut == Cut::Done {
             return Ok(false);
         }
-        if to < self.start || to < self.segments.first().map_or(Offset::ZERO, |first| first.base) {
+        if to < self.start || to < self.first_base() {
             return self.truncate_whole(to, now);
         }
         let folder = Arc::clone(&self.folder);

@@ -238,6 +238,11 @@ impl Log {
         self.epochs.at(offset)
     }
 
+    /// Where the oldest segment begins: at the log's start, or before it.
+    fn first_base(&self) -> Offset {
+        self.segments.first().expect("a log has a segment at all times").base
+    }
+
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has a segment at all times")
     }

@@ -127,7 +127,7 @@ impl Log {
             bytes_since_snapshot: 0,
         };
         log.open_segments(opened, &listing)?;
-        log.start = opened.log_start.max(log.segments.first().map_or(Offset::ZERO, |first| first.base));
+        log.start = opened.log_start.max(log.first_base());
         if log.end < log.start {
             log.truncate_whole(opened.log_start, now)?;
             return Ok(log);
@@ -327,11 +327,12 @@ impl Log {
         self.segments.drain(i + 1..i + 1 + covered).try_for_each(|segment| remove_segment(&self.folder, segment.base))
     }
 
-    /// The producers' state from the newest snapshot that is whole, and from the batches behind it.
+    /// The producers' state from the newest snapshot that is whole, and from the batches behind it. Those below the start count, as they did
+    /// before it was raised.
     fn open_producers(&mut self, mut snapshots: Vec<Offset>, now: WallMs) -> Result<(), LogError> {
         snapshots.sort_unstable();
         while let Some(at) = snapshots.pop() {
-            if (self.start..=self.end).contains(&at)
+            if (self.first_base()..=self.end).contains(&at)
                 && let Some(producers) = read_snapshot(&self.folder, at)
             {
                 self.producers = producers;
@@ -343,7 +344,7 @@ impl Log {
             std::fs::remove_file(&path).map_err(io_at(path))?;
         }
         self.drop_snapshots(snapshots);
-        self.replay_producers(self.snapshot_at.unwrap_or(self.start)).map_err(io_at(&*self.folder))?;
+        self.replay_producers(self.snapshot_at.unwrap_or(self.first_base())).map_err(io_at(&*self.folder))?;
         self.producers.expire(now, self.config.producer_expiry_ms);
         Ok(())
     }

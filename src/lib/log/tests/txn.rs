@@ -329,3 +329,21 @@ fn a_segment_that_is_half_removed_goes_with_the_next_try() {
     log.truncate_fully_and_start_at(offset(100), NOW).expect("goes");
     assert_eq!(append(&mut log, &batch(&[b"next"], NOW.0)).expect("appends"), 100);
 }
+
+#[test]
+fn producers_are_known_after_a_start_though_their_records_were_trimmed() {
+    for (opened, start) in [(CLEAN, 2), (DIED, 1), (DIED, 2), (POWER, 1)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
+        append(&mut log, &batch(&[b"b"], NOW.0)).expect("appends");
+        log.advance_start(offset(start)).expect("trims");
+        match opened.shutdown {
+            Shutdown::Clean => log.close(NOW).expect("closes"),
+            Shutdown::ProcessDied | Shutdown::PowerLost => drop(log),
+        }
+        let mut log = open(folder.path(), &config(&[]), OpenAs { log_start: offset(start), ..opened });
+        assert_eq!(append(&mut log, &records(0, 0, &[b"a"])).expect("is there already"), 0, "{opened:?} from {start}");
+        assert_eq!(append(&mut log, &asks(records(0, 1, &[b"c"]), TxnProof::OpenHere)).expect("is open here"), 2);
+    }
+}
