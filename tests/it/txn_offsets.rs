@@ -50,6 +50,16 @@ fn init(conn: &mut Raw) -> Producer {
     })
 }
 
+/// A client may outlive a node that is thrown away: under the id of a new one, its batches would be taken for repetitions.
+#[test]
+fn a_node_that_begins_anew_gives_other_producer_ids() {
+    let first_id = || {
+        let node = Node::start();
+        init(&mut connect(&node)).id
+    };
+    assert_ne!(first_id(), first_id());
+}
+
 fn produce(conn: &mut Raw, version: i16, by: &Producer, base_sequence: i32) -> ErrorCode {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.set_producer(ProducerStamp { id: by.id, epoch: by.epoch, base_sequence });

@@ -4,12 +4,15 @@
 use std::collections::BTreeSet;
 
 use crate::config::{BrokerConfig, Settings};
-use crate::types::{ProducerId, TopicId, limits};
+use crate::types::{ProducerId, TopicId, Uuid, limits};
 
 use super::command::{Command, Refusal, Removed, Reply, TopicKey};
 use super::image::ClusterImage;
 use super::record::Record;
 use super::{access, alter, brokers, create, elect, isr, reassign};
+
+/// With one of so many blocks the producer ids of a cluster begin: nine digits can still be read and typed.
+const FIRST_BLOCKS_COUNT: i64 = 1_000_000;
 
 /// What a decision needs besides the image.
 pub struct Rules<'a> {
@@ -32,6 +35,14 @@ pub struct Decision {
     pub records: Vec<Record>,
     /// The answer, once they are committed.
     pub reply: Reply,
+}
+
+/// The first records of a cluster. Its producer ids begin where `random` says: a producer may outlive a cluster that is thrown away, and if
+/// another one had its id in the next, the batches of each would be taken for repetitions of the other's, and acknowledged unwritten.
+pub fn first_records(id: Uuid, random: Uuid) -> [Record; 2] {
+    let [a, b, c, d, ..] = random.to_bytes();
+    let block = i64::from(u32::from_be_bytes([a, b, c, d])) % FIRST_BLOCKS_COUNT;
+    [Record::Cluster { id }, Record::ProducerIds { next: ProducerId::new(block * limits::PRODUCER_IDS_PER_BLOCK).expect("not negative") }]
 }
 
 /// Decides a command.

@@ -27,7 +27,7 @@ pub use command::{
     IsrChange, Logs, MorePartitions, NewTopic, Operation, Reassigned, Reassignment, Refusal, Registration, Removed, Replication, Reply,
     Resource, Sending, TopicKey,
 };
-pub use decide::{Decision, Rules, decide};
+pub use decide::{Decision, Rules, decide, first_records};
 pub use image::{Broker, ClusterImage, Partition, Topic};
 pub use leases::{Leases, Silent};
 pub use record::{Record, RecordError};

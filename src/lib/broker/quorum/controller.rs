@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
-use crate::controller::{Broker, BrokerLife, ClusterImage, Command, Decision, Leases, Record, Reply, Rules, decide};
+use crate::controller::{Broker, BrokerLife, ClusterImage, Command, Decision, Leases, Record, Reply, Rules, decide, first_records};
 use crate::raft::Change;
 use crate::types::{BrokerId, Clock as _, Tick, Uuid, Voting, limits};
 
@@ -307,9 +307,8 @@ impl Term<'_> {
         if image.cluster_id() == Uuid::ZERO {
             // Partitions are here where all nodes have lost their metadata: under their cluster's id they would be taken for deleted ones.
             let is_new = |_: &Uuid| self.node.folder.partitions().is_ok_and(|found| found.is_empty());
-            let record = Record::Cluster { id: self.node.metadata.noted_cluster().filter(is_new).unwrap_or_else(random_id) };
-            image.apply(&record);
-            records.push(record);
+            records.extend(first_records(self.node.metadata.noted_cluster().filter(is_new).unwrap_or_else(random_id), random_id()));
+            records.iter().for_each(|record| image.apply(record));
         }
         for waiting in batch {
             let mut new_id = random_id;
