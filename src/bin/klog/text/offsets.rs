@@ -1,6 +1,6 @@
 //! The grammar of positions: `start[:end]`, each side a place in every partition that is read.
 
-use super::time::parse_time;
+use super::time::{parse_time, show_time};
 use crate::exit::Failure;
 
 /// A place in a partition.
@@ -37,6 +37,24 @@ pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (befo
 
 /// The most digits of an hour.
 const HOUR_DIGITS: usize = 2;
+
+/// How far clocks and zones may differ, in milliseconds.
+const AHEAD_MS_MAX: i64 = 24 * 3_600_000;
+
+impl Edge {
+    /// For what deletes or passes over the records before a place: a time that is still far off would mean all of them, and is most likely a
+    /// number that was meant otherwise, such as microseconds or the digits of a date and an hour.
+    pub fn unless_ahead(self, now_ms: i64) -> Result<Edge, Failure> {
+        match self {
+            Edge::Time(ms) if AHEAD_MS_MAX < ms.saturating_sub(now_ms) => {
+                let failure = Failure::usage(format!("the time was read as {}, which is more than a day ahead", show_time(ms)));
+                Err(failure
+                    .hint("a time is written as @2026-01-31T12:00, or in epoch seconds or milliseconds; 'end' is behind all records"))
+            }
+            _ => Ok(self),
+        }
+    }
+}
 
 /// Reads one place.
 pub fn parse_edge(text: &str, now_ms: i64) -> Result<Edge, Failure> {

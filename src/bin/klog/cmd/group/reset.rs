@@ -106,7 +106,7 @@ fn target(text: &str, now_ms: i64) -> Result<Target, Failure> {
     let refused = || {
         Failure::usage(format!("--to {text}: not a place")).hint("earliest, latest, current, N, +N, -N, @TIME, file:FILE or group:OTHER")
     };
-    match parse_edge(text, now_ms).map_err(|_| refused())? {
+    match parse_edge(text, now_ms).map_err(|_| refused())?.unless_ahead(now_ms)? {
         Edge::Stored => Err(refused()),
         Edge::AfterStart(count) => Ok(Target::Shift(i64::try_from(count).map_err(|_| refused())?)),
         Edge::BeforeEnd(count) => Ok(Target::Shift(-i64::try_from(count).map_err(|_| refused())?)),

@@ -15,7 +15,7 @@ use crate::text::offsets::{Edge, parse_edge};
 
 /// Deletes the records before a position in each partition, after showing what that means and asking.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let edge = parse_edge(text(matches, "offset").unwrap_or_default(), now_ms())?;
+    let edge = parse_edge(text(matches, "offset").unwrap_or_default(), now_ms())?.unless_ahead(now_ms())?;
     if edge == Edge::Stored {
         return Err(Failure::usage("a topic has no stored position").into());
     }
