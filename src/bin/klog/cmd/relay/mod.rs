@@ -3,6 +3,7 @@
 //! `Consumer (one cluster) → TopicWriter (another) → Ledger (what was stored where)`. The first record that cannot be stored ends it:
 //! what came before is stored, and nothing after it was skipped.
 
+mod retention;
 pub mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::{LEADERLESS_MAX, Session};
 use crate::signals::Stop;
+use retention::Retention;
 use trail::Trail;
 
 /// How long one wait for records lasts.
@@ -80,6 +82,7 @@ pub struct Relay<'a> {
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
+    retention: Retention,
     talk: Talk,
 }
 
@@ -121,6 +124,7 @@ impl<'a> Relay<'a> {
             bytes: 0,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
+            retention: Retention::default(),
             talk,
         };
         relay.lead(routes)?;
@@ -243,18 +247,22 @@ impl<'a> Relay<'a> {
             return Err(source_cut(tp, rewound.end).into());
         }
         place::tell_jump(self.talk, fetched, end);
-        let mut bytes = 0;
+        let (mut bytes, mut oldest) = (0, None);
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));
             }
             bytes += (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
+            oldest = oldest.into_iter().chain(record.timestamp).min();
             match push(writer, route, tp, record) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => ControlFlow::Break(Err(error)),
             }
         })?;
         self.bytes += bytes;
+        if let Some(oldest) = oldest {
+            self.retention.check(self.talk, (self.from, &tp.topic), (self.to, &route.to), oldest);
+        }
         if let ControlFlow::Break(outcome) = flow { Ok(outcome?) } else { Ok(()) }
     }
 
