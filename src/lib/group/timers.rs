@@ -1,6 +1,6 @@
 //! Deadlines of all groups in one order. Owns when something is due; must never know what is done then.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::event::MemberId;
 use crate::types::{GroupId, Tick};
@@ -24,13 +24,17 @@ pub(super) enum Timer {
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     due: BTreeSet<(Tick, GroupId, Timer)>,
+    /// How many each group has that has any: most groups that go have none, and are not looked for.
+    counts: BTreeMap<GroupId, usize>,
 }
 
 impl Timers {
     /// Sets a deadline in place of the one in `slot`.
     pub(super) fn arm(&mut self, group: &GroupId, timer: Timer, slot: &mut Option<Tick>, at: Tick) {
         self.disarm(group, timer.clone(), slot);
-        self.due.insert((at, group.clone(), timer));
+        if self.due.insert((at, group.clone(), timer)) {
+            *self.counts.entry(group.clone()).or_default() += 1;
+        }
         *slot = Some(at);
     }
 
@@ -39,12 +43,22 @@ impl Timers {
         if let Some(at) = slot.take() {
             let was_there = self.due.remove(&(at, group.clone(), timer));
             assert!(was_there, "every slot has its deadline in the set");
+            self.count_down(group);
         }
     }
 
     /// Drops all deadlines of a group that is no more: an id may have been promised to somebody who had not come back yet.
     pub(super) fn forget(&mut self, group: &GroupId) {
-        self.due.retain(|(_, other, _)| other != group);
+        if self.counts.remove(group).is_some() {
+            self.due.retain(|(_, other, _)| other != group);
+        }
+    }
+
+    fn count_down(&mut self, group: &GroupId) {
+        match self.counts.get_mut(group) {
+            Some(count) if 1 < *count => *count -= 1,
+            Some(_) | None => _ = self.counts.remove(group),
+        }
     }
 
     /// The earliest deadline.
@@ -57,6 +71,8 @@ impl Timers {
         if now < self.next()? {
             return None;
         }
-        self.due.pop_first().map(|(_, group, timer)| (group, timer))
+        let (_, group, timer) = self.due.pop_first()?;
+        self.count_down(&group);
+        Some((group, timer))
     }
 }
