@@ -19,6 +19,8 @@ pub(super) enum Notice {
     Short { folder: PathBuf, end: Offset, committed: Offset },
     #[error("{} holds no partition of this node, and is not served: remove it, unless it is needed", folder.display())]
     SetAside { folder: PathBuf },
+    #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]
+    Outdated { folder: PathBuf },
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]

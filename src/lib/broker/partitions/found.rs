@@ -25,7 +25,10 @@ impl Partitions {
             let is_given = is_of_this_life && self.is_given(image, &found.tp);
             if is_given && !self.may_be_outdated(wanted, &found.tp) {
                 sorted.here.insert(found.tp);
-            } else if is_given || was_deleted(&found, image, noted) {
+            } else if is_given {
+                self.remove_later([Removal::of_partition(&found.folder)?]);
+                self.notices.add(&Notice::Outdated { folder: found.folder });
+            } else if was_deleted(&found, image, noted) {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
