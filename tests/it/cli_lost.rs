@@ -113,8 +113,15 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     ok(&watched.node, &["produce", "t"], lines(4..=6).as_bytes());
     let twice = "t-0 is copied up to offset 3, and less can be read";
-    for (words, code, says) in [("consume t -o 3 -e", 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 1, twice)] {
-        watched.changes(|asked: &mut FetchRequest| asked.topics[0].partitions[0].fetch_offset = 99);
+    // Who knows the epoch of its position asks once more without it.
+    let cases = [("consume t -o 3 -e", 1, 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 2, 1, twice)];
+    for (words, asks_count, code, says) in cases {
+        for _ in 0..asks_count {
+            watched.changes(|asked: &mut FetchRequest| {
+                let partition = &mut asked.topics[0].partitions[0];
+                (partition.fetch_offset, partition.last_fetched_epoch) = (99, -1);
+            });
+        }
         let ended = through(&watched, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(says), "{words}: {ended:?}");
     }
@@ -141,4 +148,39 @@ fn a_group_that_is_not_described_is_not_dead() {
     watched.changes(|asked: &mut ConsumerGroupDescribeRequest| asked.group_ids[0].clear());
     let (code, said) = through(&watched, "group describe g", b"");
     assert!(code == Some(1) && said.contains("INVALID_GROUP_ID"), "{said}");
+}
+
+/// As after an unclean election: other records have the offsets that were read last, and the log is longer than it was.
+#[test]
+fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
+    let (data, other) = (tempfile::tempdir().unwrap(), Node::start());
+    let segment = data.path().join("t-0/00000000000000000000.log");
+    let run = |node: &Node, words: &str| {
+        let output = klog(node, &words.split(' ').collect::<Vec<_>>(), b"");
+        (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+    };
+    let verbs = |node: &Node| {
+        ["consume t -g g -e", &format!("mirror {} {} -t t", node.address(), other.address()), "topic copy t c --txn id"]
+            .map(|words| run(node, words))
+    };
+    let mut node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], lines(1..=3).as_bytes());
+    node.stop();
+    let kept_len = std::fs::metadata(&segment).unwrap().len();
+    let mut node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], lines(4..=6).as_bytes());
+    assert!(verbs(&node).iter().all(|(code, ..)| *code == Some(0)));
+    node.stop();
+    std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_len).unwrap();
+    let node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], lines(7..=11).as_bytes());
+    let [consumed, mirrored, copied] = verbs(&node);
+    assert_eq!(consumed.1, lines(7..=11));
+    for (code, _, said) in [consumed, mirrored] {
+        assert!(code == Some(0) && said.contains("it is read from 3 on"), "{said}");
+    }
+    assert!(copied.0 == Some(1) && copied.2.contains("t-0 is copied up to offset 6"), "{copied:?}");
+    let [consumed, mirrored, copied] = verbs(&node);
+    assert!(consumed.1.is_empty() && !mirrored.2.contains("is read from") && copied.0 == Some(1), "{consumed:?} {mirrored:?} {copied:?}");
+    check(&other, &["consume", "t", "-e"], &lines(1..=11));
 }

@@ -201,8 +201,8 @@ const COPY: Verb = Verb {
            With --txn every record comes exactly once, however often the copy is stopped, killed or run again: records and \
            positions go in the same transactions, the positions as those of a group named ID. Brokers forget these a week after the \
            last run (offsets.retention.minutes). \
-           A source that has lost records (an unclean election) ends the copy with an error; where it has grown past the position \
-           again before the next run, that is not seen, and the records that took those offsets are left out.",
+           A source that has lost records (an unclean election) ends the copy with an error, also \
+           where it has grown past the position again.",
     examples: &[
         ("klog topic copy orders orders-test -p 12", "the same records in twelve partitions"),
         ("klog topic copy orders archive --txn archiver", "run again, it copies what came since"),

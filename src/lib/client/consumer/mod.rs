@@ -2,6 +2,7 @@
 //! Owns positions and what the caller gets to see; must never know what the caller prints.
 
 mod assignor;
+mod epochs;
 mod fetched;
 mod group;
 mod member;
@@ -22,7 +23,7 @@ pub(crate) use crate::wire::consumer_protocol as protocol;
 
 use super::admin::Membership;
 use super::{Client, ClientError, CommittedOffset, ErrorCode, GroupMetadata, GroupProtocol, OffsetSpec};
-use crate::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 use group::{Group, Wanted};
 use member::Member;
 use reader::Reader;
@@ -39,6 +40,9 @@ pub type CommittedEach = Vec<(TopicPartition, Result<(), ClientError>)>;
 pub enum Position {
     /// At this offset.
     At(Offset),
+    /// At this offset, behind a record of this leader epoch. Where the log was cut below it since, reading goes back to the cut
+    /// ([`Fetched::rewound`], KIP-320).
+    Behind(Offset, LeaderEpoch),
     /// Where the log starts.
     Earliest,
     /// Where the log ends.
@@ -47,6 +51,21 @@ pub enum Position {
     AtTime(WallMs),
     /// Where the group committed; where it did not, as `auto.offset.reset` says.
     Committed,
+}
+
+impl Position {
+    /// Where an earlier reader has left off, with the epoch of its last record if it said that.
+    pub fn resumed(offset: Offset, epoch: Option<LeaderEpoch>) -> Position {
+        epoch.map_or(Position::At(offset), |epoch| Position::Behind(offset, epoch))
+    }
+
+    /// The offset, where no broker has to be asked for it.
+    pub fn offset(self) -> Option<Offset> {
+        match self {
+            Position::At(offset) | Position::Behind(offset, _) => Some(offset),
+            Position::Earliest | Position::Latest | Position::AtTime(_) | Position::Committed => None,
+        }
+    }
 }
 
 /// What happened.
@@ -260,6 +279,11 @@ impl Consumer {
     /// The offset after the last [`Event::Records`] of a partition, or where reading begins, once that is known.
     pub fn position(&self, tp: &TopicPartition) -> Option<Offset> {
         self.board.state().partitions.get(tp).and_then(|reading| reading.position)
+    }
+
+    /// The leader epoch of the record before `position`, if that was read lately: what to commit beside it.
+    pub fn epoch_before(&self, tp: &TopicPartition, position: Offset) -> Option<LeaderEpoch> {
+        self.board.state().partitions.get(tp)?.epochs.before(position)
     }
 
     /// Of which topic, of all that had the name, the caller's position in a partition is; `None` where brokers have no ids.

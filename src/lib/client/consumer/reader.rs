@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
+use super::epochs::Epochs;
 use super::fetched::{AbortedRange, Marks};
 use super::reading::{Board, Reading};
 use super::session::{Ask, Asked, Session};
@@ -57,8 +58,11 @@ struct Wanted {
     ask: Ask,
 }
 
+/// An offset, and the epoch of the record before it where that was committed.
+type Place = (Offset, Option<LeaderEpoch>);
+
 /// A position that was found out, or why not.
-type Found = Vec<(TopicPartition, u64, Result<Offset, ClientError>)>;
+type Found = Vec<(TopicPartition, u64, Result<Place, ClientError>)>;
 
 enum Done {
     Refreshed(Result<(), ClientError>),
@@ -195,7 +199,7 @@ impl Reader {
                 topic_id: topic.and_then(|topic| topic.id).unwrap_or(Uuid::ZERO),
                 offset,
                 leader_epoch: partition.epoch,
-                last_epoch: reading.last_epoch,
+                last_epoch: reading.epochs.last(),
                 bytes_max: self.board.config.partition_bytes_max,
             };
             by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
@@ -251,17 +255,17 @@ impl Reader {
         }
     }
 
-    fn on_found(&mut self, tp: &TopicPartition, token: u64, position: Result<Offset, ClientError>) {
+    fn on_found(&mut self, tp: &TopicPartition, token: u64, position: Result<Place, ClientError>) {
         let now = Instant::now();
         let mut state = self.board.state();
         let waits_for_ever = state.patience.is_none();
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == token) else { return };
         reading.seeking = false;
         match position {
-            Ok(offset) => {
+            Ok((offset, epoch)) => {
                 (reading.sought, reading.misses) = (None, 0);
                 // The epoch of what was read elsewhere says nothing of this place.
-                reading.last_epoch = None;
+                reading.epochs = Epochs::beginning(Position::resumed(offset, epoch));
                 match reading.ahead.replace(offset) {
                     // What was read before it comes first, and takes the caller's position along.
                     Some(from) => state.queue(token, Fetched::jump(tp.clone(), from, offset)),
@@ -385,7 +389,7 @@ impl Reader {
             ErrorCode::None => self.on_records(&tp, asked, answer),
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
-                self.board.state().partitions.entry(tp).and_modify(|reading| reading.last_epoch = None);
+                self.board.state().partitions.entry(tp).and_modify(|reading| reading.epochs = Epochs::default());
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, asked),
             // To a producer it says that a batch was damaged on its way. Here it is the log, which stays as it is.
@@ -409,13 +413,14 @@ impl Reader {
 
     fn on_records(&self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) {
         let mut records = answer.records.bytes().cloned().unwrap_or_default();
-        let (mut next, mut epoch) = (asked.ask.offset, asked.ask.last_epoch);
+        let (mut next, mut epochs) = (asked.ask.offset, Vec::new());
         let (mut sound_len, mut damage) = (0, None);
         for batch in split_batches(&records) {
             match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((self.end_of(&batch)?, batch))) {
                 Ok((end, batch)) => {
                     next = next.max(end);
-                    epoch = LeaderEpoch::new(batch.header().leader_epoch).or(epoch);
+                    epochs
+                        .extend(LeaderEpoch::new(batch.header().leader_epoch).map(|epoch| (batch.header().base_offset..end.get(), epoch)));
                     sound_len += batch.bytes().len();
                 }
                 Err(reason) => {
@@ -443,7 +448,7 @@ impl Reader {
         let control_shown = state.control_shown;
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(next);
-        reading.last_epoch = epoch;
+        epochs.into_iter().for_each(|(offsets, epoch)| reading.epochs.note(offsets, epoch));
         let fetched = Fetched {
             tp: tp.clone(),
             records,
@@ -495,7 +500,7 @@ impl Reader {
         let mut state = self.board.state();
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(end.min(asked.ask.offset));
-        reading.last_epoch = None;
+        reading.epochs = Epochs::default();
         if end < asked.ask.offset {
             state.queue(asked.token, Fetched::jump(tp.clone(), asked.ask.offset, end));
             drop(state);
@@ -553,13 +558,10 @@ async fn find(client: &Client, board: &Board, patience: Duration, sought: Vec<(T
     let mut listed: BTreeMap<TopicPartition, (u64, OffsetSpec)> = BTreeMap::new();
     for (tp, token, position) in sought {
         let spec = match (position, board.config.offset_reset) {
-            (Position::At(offset), _) => {
-                found.push((tp, token, Ok(offset)));
-                continue;
-            }
+            (Position::At(_) | Position::Behind(..), _) => unreachable!("what is known is not sought"),
             (Position::Committed, reset) => match (committed.remove(&tp), reset) {
                 (Some(committed), _) => {
-                    found.push((tp, token, Ok(committed.offset)));
+                    found.push((tp, token, Ok((committed.offset, committed.epoch))));
                     continue;
                 }
                 (None, OffsetReset::Earliest) => OffsetSpec::Earliest,
@@ -603,7 +605,7 @@ async fn list(admin: &Admin, isolation: Isolation, mut asked: BTreeMap<TopicPart
         Ok(answers) => found.extend(answers.into_iter().filter_map(|(tp, answer)| {
             let (token, _) = asked.remove(&tp)?;
             let offset = answer.map(|listed| listed.offset.or_else(|| ends.remove(&tp).flatten()).unwrap_or_default());
-            Some((tp, token, offset))
+            Some((tp, token, offset.map(|offset| (offset, None))))
         })),
         Err(error) => found.extend(asked.into_iter().map(|(tp, (token, _))| (tp, token, Err(error.again())))),
     }

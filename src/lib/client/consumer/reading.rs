@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use super::epochs::Epochs;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, Tried, lock};
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::types::{Offset, TopicId, TopicPartition};
 
 /// What the consumer's parts share.
 #[derive(Debug)]
@@ -80,8 +81,8 @@ pub(super) struct Reading {
     pub(super) position: Option<Offset>,
     /// The next offset to read ahead from.
     pub(super) ahead: Option<Offset>,
-    /// The epoch of the last record read ahead.
-    pub(super) last_epoch: Option<LeaderEpoch>,
+    /// Of the records before that.
+    pub(super) epochs: Epochs,
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
@@ -273,7 +274,7 @@ impl State {
     pub(super) fn add(&mut self, tp: &TopicPartition, position: Position) {
         self.last_token += 1;
         self.given_up.remove(tp);
-        let at = if let Position::At(offset) = position { Some(offset) } else { None };
+        let at = position.offset();
         let (end, paused, lives) = self.partitions.get(tp).map(|reading| (reading.end, reading.paused, reading.lives)).unwrap_or_default();
         let reading = Reading {
             token: self.last_token,
@@ -282,7 +283,7 @@ impl State {
             misses: 0,
             position: at,
             ahead: at,
-            last_epoch: None,
+            epochs: Epochs::beginning(position),
             end,
             paused,
             up_to: None,

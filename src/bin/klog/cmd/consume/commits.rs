@@ -77,7 +77,7 @@ impl Commits {
         }
         let news = self.news(consumer, positions);
         if !news.is_empty() {
-            let answer = tokio::spawn(consumer.commit_each(&offsets(&news)));
+            let answer = tokio::spawn(consumer.commit_each(&offsets(consumer, &news)));
             self.asked = Some((news, answer));
         }
         Ok(())
@@ -90,7 +90,7 @@ impl Commits {
             answer.abort();
         }
         let news = self.news(consumer, positions);
-        let answer = consumer.commit_each(&offsets(&news)).await;
+        let answer = consumer.commit_each(&offsets(consumer, &news)).await;
         self.answered(news, answer)
     }
 
@@ -135,8 +135,9 @@ impl Commits {
     }
 }
 
-fn offsets(positions: &Positions) -> Vec<(TopicPartition, CommittedOffset)> {
-    positions.iter().map(|(tp, at)| (tp.clone(), CommittedOffset::at(*at))).collect()
+fn offsets(consumer: &Consumer, positions: &Positions) -> Vec<(TopicPartition, CommittedOffset)> {
+    let committed = |tp, at| CommittedOffset { epoch: consumer.epoch_before(tp, at), ..CommittedOffset::at(at) };
+    positions.iter().map(|(tp, at)| (tp.clone(), committed(tp, *at))).collect()
 }
 
 impl Refusal {

@@ -150,8 +150,7 @@ impl Plan {
     /// A group gave us a partition. Gives whether there is nothing to read in it.
     pub fn assigned(&mut self, tp: &TopicPartition, position: Position) -> bool {
         self.open.insert(tp.clone());
-        let known = if let Position::At(offset) = position { offset } else { Offset::ZERO };
-        self.reached(tp, known)
+        self.reached(tp, position.offset().unwrap_or(Offset::ZERO))
     }
 
     /// Partitions in which nobody knows yet where reading begins.

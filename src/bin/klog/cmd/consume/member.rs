@@ -53,7 +53,7 @@ impl Reading<'_> {
                         self.talk.note(format!("group {group} goes on where it was, -o counts where it committed nothing: {how}"));
                     }
                     self.commits.learn(tp, committed.offset);
-                    Position::At(committed.offset)
+                    Position::resumed(committed.offset, committed.epoch)
                 }
                 None => plan.position(tp),
             };

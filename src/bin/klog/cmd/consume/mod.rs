@@ -330,6 +330,10 @@ impl Reading<'_> {
                 return Ok(false);
             }
             place::tell_jump(self.talk, fetched, plan.end(fetched.tp()));
+            if fetched.rewound().is_some() {
+                // The offset that the group has may be reached again, under another epoch.
+                self.commits.forget(fetched.tp());
+            }
         }
         match event {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),

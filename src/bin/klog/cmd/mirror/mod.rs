@@ -231,11 +231,15 @@ impl Mirror {
             // Of a target that was just made the source's start is noted as 0, wherever it lies.
             if let Some((at, _)) = noted.get(tp).filter(|(_, trail)| *trail != Trail::default()) {
                 place::tell_skipped(self.talk, tp, *at..start, None);
+                if end < *at && !follow {
+                    let later = "what has taken their offsets comes with --follow, or once the log is longer than it was";
+                    self.talk.warn(format!("{tp} is mirrored up to offset {at}, and has lost records since: {later}"));
+                }
             }
-            let at = noted.get(tp).map_or(start, |(at, _)| (*at).clamp(start, end));
+            let (at, epoch) = noted.get(tp).filter(|(at, _)| start <= *at).map_or((start, None), |(at, trail)| (end.min(*at), trail.epoch));
             total += (end - at).get();
             if follow || at < end {
-                positions.push((tp.clone(), Position::At(at), (!follow).then_some(end)));
+                positions.push((tp.clone(), Position::resumed(at, epoch), (!follow).then_some(end)));
             }
         }
         if !added.is_empty() {

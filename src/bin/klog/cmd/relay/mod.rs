@@ -320,7 +320,7 @@ impl<'a> Relay<'a> {
             let position = self.consumer.position(tp)?;
             // A fetch may reach beyond the end.
             let at = end.map_or(position, |end| position.min(end));
-            Some((tp.clone(), (at, self.trail(&ledger, tp))))
+            Some((tp.clone(), self.settled(&ledger, tp, at)))
         });
         let settled: BTreeMap<TopicPartition, (Offset, Trail)> = settled.collect();
         drop(ledger);
@@ -329,8 +329,8 @@ impl<'a> Relay<'a> {
             let target = |tp: &TopicPartition| {
                 self.writers.get(&tp.topic).map(|(_, route)| target_note(&route.to, self.target(&tp.topic))).unwrap_or_default()
             };
-            let committed = |tp, at| CommittedOffset { metadata: target(tp), ..CommittedOffset::at(at) };
-            let offsets: Vec<_> = settled.iter().map(|(tp, (at, _))| (tp.clone(), committed(tp, *at))).collect();
+            let committed = |tp, offset, epoch| CommittedOffset { offset, epoch, metadata: target(tp) };
+            let offsets: Vec<_> = settled.iter().map(|(tp, (at, trail))| (tp.clone(), committed(tp, *at, trail.epoch))).collect();
             self.to.wait(async {
                 if !offsets.is_empty() {
                     self.producer.send_offsets(group, &offsets).await?;
@@ -349,15 +349,15 @@ impl<'a> Relay<'a> {
             return BTreeMap::new();
         }
         let ledger = lock(&self.ledger);
-        let trails = self.ends.keys().map(|tp| (tp.clone(), self.trail(&ledger, tp)));
-        trails.filter_map(|(tp, trail)| Some((tp, (trail.source_end()?, trail)))).collect()
+        self.ends.keys().filter_map(|tp| Some((tp.clone(), self.settled(&ledger, tp, ledger.trails.get(tp)?.source_end()?)))).collect()
     }
 
-    /// It names both sides: what is committed goes by name, and that may be another topic's by then.
-    fn trail(&self, ledger: &Ledger, tp: &TopicPartition) -> Trail {
+    /// A position and the way there. That names both sides: what is committed goes by name, and that may be another topic's by then.
+    fn settled(&self, ledger: &Ledger, tp: &TopicPartition, at: Offset) -> (Offset, Trail) {
         let mut trail = ledger.trails.get(tp).cloned().unwrap_or_default();
         (trail.topic, trail.target) = (self.consumer.topic_id(tp), self.target(&tp.topic));
-        trail
+        trail.epoch = self.consumer.epoch_before(tp, at);
+        (at, trail)
     }
 
     /// Settles, and begins the next transaction.
@@ -389,8 +389,8 @@ pub fn target_remade(topic: &TopicName) -> Failure {
 
 /// What a run in transactions fails with that would have to read again what is copied.
 pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
-    let message = format!("{tp} is copied up to offset {copied_to}, and less can be read of it now");
-    let hint = "if the source has lost records, copy into a new topic: a later run would leave out those that take their offsets";
+    let message = format!("{tp} is copied up to offset {copied_to}, and less can be read of those records now");
+    let hint = "if the source has lost records, copy into a new topic: others take their offsets";
     Failure::failed("source_cut", message).hint(hint)
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use klog::types::{Offset, RecordCount, TopicId};
+use klog::types::{LeaderEpoch, Offset, RecordCount, TopicId};
 
 /// The most points that are remembered; older ones are forgotten, and positions before them cannot be translated any more.
 const POINTS_MAX: usize = 10_000;
@@ -21,6 +21,8 @@ pub struct Trail {
     pub topic: Option<TopicId>,
     /// The same of the target.
     pub target: Option<TopicId>,
+    /// The leader epoch of the source's last record that is settled. A commit that says how long it is kept has no place of its own for it.
+    pub epoch: Option<LeaderEpoch>,
 }
 
 impl Trail {
@@ -32,6 +34,8 @@ impl Trail {
     /// The record at `source` was stored at `target`.
     pub fn note(&mut self, source: Offset, target: Offset) {
         self.last = Some((source, target));
+        // The source was cut, and other records have those offsets.
+        while self.points.pop_back_if(|(from, _)| source <= *from).is_some() {}
         let goes_on = self.points.back().is_some_and(|(last_source, last_target)| source - *last_source == target - *last_target);
         if goes_on {
             return;
@@ -64,11 +68,13 @@ impl Trail {
         self.last.map(|(source, _)| source.next())
     }
 
-    /// As text of at most `bytes_max`: `SOURCE>TARGET` and a space, the newest points, and the newest record as one more.
+    /// As text of at most `bytes_max`: `SOURCE>TARGET@EPOCH` and a space, the newest points, and the newest record as one more.
     pub fn encode(&self, bytes_max: usize) -> String {
         let mut kept: VecDeque<String> = VecDeque::new();
         let id = |id: Option<TopicId>| id.map(|id| id.to_string()).unwrap_or_default();
-        let topic = self.topic.or(self.target).map(|_| format!("{}>{} ", id(self.topic), id(self.target))).unwrap_or_default();
+        let ids = self.topic.or(self.target).map(|_| format!("{}>{}", id(self.topic), id(self.target))).unwrap_or_default();
+        let mut topic = ids + &self.epoch.map(|epoch| format!("@{epoch}")).unwrap_or_default();
+        topic.extend((!topic.is_empty()).then_some(' '));
         let mut len = topic.len() + 1;
         let last = self.last.as_ref().filter(|last| self.points.back() != Some(*last));
         for (source, target) in last.into_iter().chain(self.points.iter().rev()) {
@@ -87,6 +93,7 @@ impl Trail {
     /// Reads what [`Trail::encode`] wrote; anything else is a way that is not known.
     pub fn decode(text: &str) -> Trail {
         let (ids, text) = text.split_once(' ').unwrap_or(("", text));
+        let (ids, epoch) = ids.split_once('@').map_or((ids, None), |(ids, epoch)| (ids, epoch.parse().ok().and_then(LeaderEpoch::new)));
         // Earlier versions noted the source alone.
         let (topic, target) = ids.split_once('>').unwrap_or((ids, ""));
         let (cut, list) = match text.strip_prefix('^') {
@@ -97,7 +104,7 @@ impl Trail {
         let point = |text: &str| text.split_once(':').and_then(|(source, target)| Some((offset(source)?, offset(target)?)));
         let points: Option<Vec<(Offset, Offset)>> = list.split(',').filter(|text| !text.is_empty()).map(point).collect();
         let Some(points) = points else { return Trail::cut() };
-        let mut trail = Trail { cut, topic: TopicId::parse(topic), target: TopicId::parse(target), ..Trail::default() };
+        let mut trail = Trail { cut, epoch, topic: TopicId::parse(topic), target: TopicId::parse(target), ..Trail::default() };
         // The last may be no change of the distance, and is no point then.
         points.into_iter().for_each(|(source, target)| trail.note(source, target));
         trail
@@ -120,6 +127,13 @@ mod tests {
             trail.note(offset(source), offset(target));
         }
         trail
+    }
+
+    #[test]
+    fn a_source_that_was_cut_leads_to_its_new_records() {
+        let mut trail = trail();
+        trail.note(offset(6), offset(4));
+        assert_eq!([5, 6, 9].map(|at| trail.translate(offset(at), offset(20))), [0, 4, 7].map(Offset::new));
     }
 
     #[track_caller]

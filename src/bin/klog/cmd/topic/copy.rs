@@ -105,9 +105,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let begin = |tp: &TopicPartition, start: Offset| before.get(tp).map_or(start, |committed| committed.offset.max(start));
     let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start), end));
     let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
-    let place = |tp: &TopicPartition| range(tp).map(|(start, end)| (tp.clone(), Position::At(start), Some(end)));
+    let epoch = |tp: &TopicPartition, at: Offset| before.get(tp).filter(|committed| committed.offset == at)?.epoch;
+    let place = |tp: &TopicPartition| range(tp).map(|(at, end)| (tp.clone(), Position::resumed(at, epoch(tp, at)), Some(end)));
     // Partitions with nothing to copy matter only for their positions.
-    let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || end.map(Position::At) != Some(*start);
+    let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || *end != start.offset();
     let positions: Vec<_> = tps.iter().filter_map(place).filter(is_wanted).collect();
     relay.read(&positions)?;
     if txn.is_some() {

@@ -149,7 +149,7 @@ async fn a_record_that_comes_while_a_time_is_looked_for_is_not_skipped() {
     let (_, _, wanted) = asked();
     let sought = wanted.into_keys().map(|tp| (tp, 0, Position::AtTime(WallMs(1)))).collect();
     let found = find(&client, &Board::new(ConsumerConfig::default()), Duration::from_secs(60), sought).await;
-    assert!(matches!(&found[..], [(_, _, Ok(offset))] if offset.get() == 7), "{found:?}");
+    assert!(matches!(&found[..], [(_, _, Ok((offset, None)))] if offset.get() == 7), "{found:?}");
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn what_was_read_before_a_jump_does_not_take_the_position_back() {
     wanted.values_mut().for_each(|wanted| wanted.ask.offset = Offset::new(2).expect("positive"));
     reader.on_fetched(broker, wanted.clone(), Ok(refused(ErrorCode::OffsetOutOfRange)));
     let (tp, token) = wanted.iter().map(|(tp, wanted)| (tp.clone(), wanted.token)).next().expect("is there");
-    reader.on_found(&tp, token, Ok(Offset::new(10).expect("positive")));
+    reader.on_found(&tp, token, Ok((Offset::new(10).expect("positive"), None)));
     let mut positions = Vec::new();
     while reader.board.take().is_some() {
         positions.push(reader.board.state().partitions[&tp].position.map(Offset::get));
@@ -171,9 +171,9 @@ fn what_was_read_before_a_jump_does_not_take_the_position_back() {
 fn behind_a_jump_the_epoch_before_it_does_not_count() {
     let (mut reader, _, wanted) = asked();
     let (tp, token) = sought(&reader, &wanted);
-    reader.board.state().partitions.values_mut().for_each(|reading| reading.last_epoch = LeaderEpoch::new(3));
-    reader.on_found(&tp, token, Ok(Offset::ZERO));
-    assert_eq!(reader.board.state().partitions[&tp].last_epoch, None);
+    reader.board.state().partitions.values_mut().for_each(|reading| reading.epochs.note(0..1, LeaderEpoch::ZERO));
+    reader.on_found(&tp, token, Ok((Offset::ZERO, None)));
+    assert_eq!(reader.board.state().partitions[&tp].epochs.last(), None);
 }
 
 #[test]

@@ -1,0 +1,62 @@
+//! Under which leader epochs the last records of a partition were written. A position that is committed with its epoch shows a later reader
+//! whether the log was cut below it meanwhile (KIP-320). Must never know a fetch.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use super::Position;
+use crate::types::{LeaderEpoch, Offset};
+
+/// So many are kept. Who commits behind more changes of leaders than that commits no epoch.
+const RUNS_MAX: usize = 16;
+
+/// See the file's head.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Epochs {
+    /// From the first record that was seen of an epoch to behind the last, oldest first.
+    runs: VecDeque<(Range<i64>, LeaderEpoch)>,
+}
+
+impl Epochs {
+    /// For reading that begins there.
+    pub(super) fn beginning(position: Position) -> Epochs {
+        let Position::Behind(offset, epoch) = position else { return Epochs::default() };
+        Epochs { runs: [(offset.get() - 1..offset.get(), epoch)].into() }
+    }
+
+    /// A batch with these offsets was read.
+    pub(super) fn note(&mut self, offsets: Range<i64>, epoch: LeaderEpoch) {
+        match self.runs.back_mut() {
+            Some((run, last)) if *last == epoch => run.end = offsets.end,
+            Some(_) | None => self.runs.push_back((offsets, epoch)),
+        }
+        if RUNS_MAX < self.runs.len() {
+            self.runs.pop_front();
+        }
+    }
+
+    /// That of the last batch.
+    pub(super) fn last(&self) -> Option<LeaderEpoch> {
+        self.runs.back().map(|(_, epoch)| *epoch)
+    }
+
+    /// That of the record before `position`. None in a gap that compaction left between two epochs: nobody knows where the first one ended.
+    pub(super) fn before(&self, position: Offset) -> Option<LeaderEpoch> {
+        self.runs.iter().rfind(|(run, _)| run.contains(&(position.get() - 1))).map(|(_, epoch)| *epoch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_has_the_epoch_of_the_record_before_it() {
+        let (offset, epoch) = (|n| Offset::new(n).expect("not negative"), |n| LeaderEpoch::new(n).expect("not negative"));
+        let mut epochs = Epochs::beginning(Position::Behind(offset(5), epoch(1)));
+        epochs.note(7..9, epoch(1));
+        epochs.note(12..14, epoch(3));
+        let before = [4, 5, 7, 9, 10, 12, 13, 14, 15].map(|at| epochs.before(offset(at)).map_or(-1, LeaderEpoch::get));
+        assert_eq!(before, [-1, 1, 1, 1, -1, -1, 3, 3, -1]);
+    }
+}
