@@ -322,7 +322,7 @@ impl Log {
         Ok(())
     }
 
-    /// Removes snapshots that a later one has taken the place of. Those with which segments begin stay, for they go with them; the others only
+    /// Removes snapshots that a later one has taken the place of. Those with which segments begin stay, until these go or are compacted; the others only
     /// spared a start some reading.
     pub(super) fn drop_snapshots(&self, old: impl IntoIterator<Item = Offset>) {
         let begins_segment = |at: &Offset| self.segments.binary_search_by_key(at, |segment| segment.base).is_ok();

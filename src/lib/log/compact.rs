@@ -108,7 +108,10 @@ impl CompactJob {
         let (keys, end) = self.run_keys().map_err(io_at(&*self.folder))?;
         self.end = end;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
-        let sources = std::mem::take(&mut self.sources).into_iter().take_while(|source| source.base < end);
+        self.sources.retain(|source| source.base < end);
+        // A transaction that is open in one of these snapshots may lose its marker now: whoever went back to it would wait for that for ever.
+        self.sources.iter().try_for_each(|source| Step::Go(Kind::Snapshot.path(&self.folder, source.base)).take())?;
+        let sources = std::mem::take(&mut self.sources).into_iter();
         // Retention may have taken some by the time it is their turn.
         let mut sources = sources.filter(|source| Kind::Log.path(&self.folder, source.base).exists()).peekable();
         // What is damaged is the log, and not what is made of it.
@@ -228,9 +231,7 @@ impl Compacted {
         let first: [Step; STEPS_UNTIL_LOG] = [aborted, go(Kind::Index, base), go(Kind::TimeIndex, base), come(Kind::Log)];
         let mut steps = Vec::from(first);
         for source in self.sources.iter().skip(1) {
-            // Retention drops a snapshot with its segment; so does this.
-            let kinds = [Kind::Index, Kind::TimeIndex, Kind::Log, Kind::TxnIndex, Kind::Snapshot];
-            steps.extend(kinds.map(|kind| go(kind, source.base)));
+            steps.extend([Kind::Index, Kind::TimeIndex, Kind::Log, Kind::TxnIndex].map(|kind| go(kind, source.base)));
         }
         steps.extend([come(Kind::Index), come(Kind::TimeIndex)]);
         steps

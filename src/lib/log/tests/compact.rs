@@ -199,14 +199,14 @@ fn a_crash_amid_an_exchange_loses_nothing() {
             let found = log.offset_for_time(NOW, end, ReadFrom::Disk).expect("reads").expect("is there");
             assert!(found.offset <= offset(1), "{opened:?}, {taken} of {steps_count}: {found:?}");
         }
-        assert_eq!(steps_count, 16, "three segments become one");
+        assert_eq!(steps_count, 14, "three segments become one");
     }
 }
 
 /// The next run would take the old first segment for all that is left, and write it over the new one.
 #[test]
 fn a_step_of_an_exchange_that_fails_loses_nothing() {
-    for failing in 0..16 {
+    for failing in 0..14 {
         let folder = tempfile::tempdir().expect("a folder");
         let mut log = three_to_be_merged(folder.path());
         let all = |log: &Log| (last_of_keys(log), log.aborted(Offset::ZERO, log.end()).expect("reads"));

@@ -347,3 +347,27 @@ fn producers_are_known_after_a_start_though_their_records_were_trimmed() {
         assert_eq!(append(&mut log, &asks(records(0, 1, &[b"c"]), TxnProof::OpenHere)).expect("is open here"), 2);
     }
 }
+
+/// Snapshots are not synced, so a start may have to go back to an old one.
+#[test]
+fn no_snapshot_outlives_the_marker_of_a_transaction_that_is_open_in_it() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = config(&[("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0"), ("delete.retention.ms", "0")]);
+    let mut log = open(folder.path(), &config, CLEAN);
+    append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
+    log.roll(NOW).expect("rolls");
+    append(&mut log, &marker(1, 0, true, true)).expect("ends");
+    log.advance_start(offset(1)).expect("trims");
+    log.housekeeping(NOW, log.end(), true).expect("keeps house");
+    for round in 0..4 {
+        append(&mut log, &batch(&[b"new"], NOW.0)).expect("appends");
+        log.roll(NOW).expect("rolls");
+        let job = log.compact_job(WallMs(NOW.0 + 1 + round), log.end()).expect("a job").expect("is due");
+        job.run(|made| log.compacted(made)).expect("runs");
+    }
+    let newest = segment::Kind::Snapshot.path(&log.folder, log.end());
+    drop(log);
+    std::fs::write(newest, "").expect("writes");
+    let log = open(folder.path(), &config, POWER);
+    assert_eq!(log.first_unstable(log.end()), None);
+}
