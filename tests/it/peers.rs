@@ -29,7 +29,7 @@ fn secret(text: &str) -> Secret {
 }
 
 fn door(me: Option<i32>, text: &str) -> Door {
-    Door { me: me.map(id), cluster: Uuid::ZERO, incarnation: Uuid::from_random([4; 16]), secret: secret(text) }
+    Door { me: me.map(id), cluster: Uuid::ZERO, incarnation: Uuid::from_random([4; 16]), address: None, secret: secret(text) }
 }
 
 /// A node with an internal listener, alone in its quorum.

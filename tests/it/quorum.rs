@@ -23,7 +23,7 @@ use klog::wire::header::{RequestHeader, encode_request, read_response_header};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::support::LONG;
+use crate::support::{LONG, until};
 use crate::trio::{Nodes, id};
 
 /// As long as its process lives, the controller stays the same, also when it, or the disk, stands still for a while.
@@ -213,14 +213,49 @@ async fn a_voter_that_was_struck_off_while_it_was_away_comes_back() {
     nodes.stop(3).await;
     nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
     assert_eq!(nodes.ask(1, 0, &UnregisterBrokerRequest { broker_id: 3 }).await.error_code, 0);
-    let controller = nodes.controller().await;
-    let deadline = Instant::now() + LONG;
-    while nodes.server(controller).node().quorum.status().await.unwrap().voters.contains(&id(3)) {
-        assert!(Instant::now() < deadline, "it still votes");
-        tokio::task::yield_now().await;
-    }
+    until_voters(&nodes, nodes.controller().await, &[1, 2]).await;
     nodes.open(3).await;
     create(&nodes, 3, "t", 3).await;
+    nodes.stop_all().await;
+}
+
+/// Waits until a node has these for the voters.
+async fn until_voters(nodes: &Nodes, number: i32, voters: &[i32]) {
+    let deadline = Instant::now() + LONG;
+    loop {
+        let now = nodes.server(number).node().quorum.status().await.unwrap().voters;
+        if now.iter().map(|voter| voter.get()).eq(voters.iter().copied()) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{now:?} vote");
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Where the new one listens stands in the log, which it gets only from that one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_away_elects_with_a_voter_that_it_never_heard_of() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.stop(3).await;
+    nodes.open(4).await;
+    assert_eq!(nodes.ask(2, 0, &UnregisterBrokerRequest { broker_id: 1 }).await.error_code, 0);
+    until_voters(&nodes, 4, &[2, 3, 4]).await;
+    nodes.kill(1);
+    nodes.kill(2);
+    nodes.open(3).await;
+    create(&nodes, 3, "t", 2).await;
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_controller_that_is_unregistered_once_gives_up_its_vote_and_says_so() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.open(4).await;
+    let going = nodes.controller().await;
+    assert_eq!(nodes.ask(4, 0, &UnregisterBrokerRequest { broker_id: going }).await.error_code, 0);
+    until_voters(&nodes, 4, &(1..=4).filter(|number| *number != going).collect::<Vec<_>>()).await;
+    let notices = nodes.server(going).node().partitions.notices();
+    until("it says so", LONG, || notices.take().into_iter().find(|said| said.contains("was unregistered")));
     nodes.stop_all().await;
 }
 

@@ -1,4 +1,4 @@
-//! What a node has found in its files that its operator has to know, and no client is told.
+//! What a node has found, mostly in its files, that its operator has to know, and no client is told.
 //! Owns the words, and that nothing is said twice; must never know where they are written.
 
 use std::collections::BTreeSet;
@@ -21,6 +21,8 @@ pub(super) enum Notice {
     SetAside { folder: PathBuf },
     #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]
     Outdated { folder: PathBuf },
+    #[error("this node was unregistered, and serves nobody any more: stop it, or start it anew to have it join again")]
+    Unregistered,
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]

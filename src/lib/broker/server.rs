@@ -188,6 +188,9 @@ impl Server {
         let opened = tokio::task::spawn_blocking(move || Node::open(config)).await;
         let (node, parts) = opened.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
+        if let Some((host, port)) = &reachable.internal {
+            node.peers.listens_at(peers::address_text(host, *port));
+        }
         let queue = quorum::start(&node, parts);
         let http_address = http.as_ref().map(|(_, address)| *address);
         let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
@@ -200,11 +203,6 @@ impl Server {
         tasks.spawn(quorum::follow_members(node.clone()));
         if let Some((listener, _)) = internal {
             tasks.spawn(peers::listen(listener, node.clone()));
-        }
-        for (id, address) in node.config.cluster.iter().flat_map(|cluster| &cluster.voters) {
-            if node.peers.learn(*id, address) {
-                quorum::watch_peer(tasks, node.peers.clone(), *id);
-            }
         }
         tokio::select! {
             joined = quorum::join(&node, reachable) => joined?,

@@ -73,7 +73,7 @@ pub async fn connect(address: &str, patience: Duration) -> Result<Connection, Cl
 /// Opens a connection as somebody with the cluster's secret, who is no node: such a one is heard whatever the faults, and may do everything.
 pub async fn connect_inside(address: &str, id: BrokerId, secret: &str, within: Duration) -> Result<PeerConnection, PeerError> {
     let secret = Secret::new(secret).ok_or(peer::Refused::Secret)?;
-    let door = Door { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, secret };
+    let door = Door { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, address: None, secret };
     PeerConnection::open(address, id, Lane::Control, &door, within).await
 }
 

@@ -1,6 +1,6 @@
 //! The state of the cluster, and how each record changes it. Must never know who asked for a change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::config::Settings;
@@ -113,6 +113,7 @@ impl Topic {
 pub struct ClusterImage {
     cluster_id: Uuid,
     brokers: BTreeMap<BrokerId, Broker>,
+    departed: BTreeSet<BrokerId>,
     topics: BTreeMap<TopicName, Arc<Topic>>,
     names: BTreeMap<TopicId, TopicName>,
     settings: BTreeMap<Resource, Settings>,
@@ -134,6 +135,11 @@ impl ClusterImage {
     /// The node of that number.
     pub fn broker(&self, id: BrokerId) -> Option<&Broker> {
         self.brokers.get(&id)
+    }
+
+    /// The nodes that were unregistered, and have not come back: unlike others that are not registered, they are not still to come.
+    pub fn departed(&self) -> &BTreeSet<BrokerId> {
+        &self.departed
     }
 
     /// The topics, by name.
@@ -193,9 +199,11 @@ impl ClusterImage {
             Record::Cluster { id } => self.cluster_id = *id,
             Record::Broker(broker) => {
                 self.brokers.insert(broker.id, broker.clone());
+                self.departed.remove(&broker.id);
             }
             Record::RemoveBroker { id } => {
                 self.brokers.remove(id);
+                self.departed.insert(*id);
             }
             Record::Topic { name, id } => {
                 let topic = Topic { name: name.clone(), id: *id, partitions: Vec::new(), settings: Settings::new() };
@@ -242,6 +250,7 @@ impl ClusterImage {
     pub fn to_records(&self) -> Vec<Record> {
         let mut records = vec![Record::Cluster { id: self.cluster_id }];
         records.extend(self.brokers.values().cloned().map(Record::Broker));
+        records.extend(self.departed.iter().map(|id| Record::RemoveBroker { id: *id }));
         for topic in self.topics.values() {
             records.push(Record::Topic { name: topic.name.clone(), id: topic.id });
             records.extend(topic.partitions.iter().zip(0..).map(|(partition, index)| Record::Partition {

@@ -8,11 +8,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::client::peer::admit;
+use crate::client::peer::{Lane, admit};
 use crate::types::limits;
 
 use super::super::connection::{self, Caller};
 use super::super::node::Node;
+use super::CallBack;
 
 /// How long a stranger may take to prove who it is.
 const ADMIT_MAX: Duration = Duration::from_secs(5);
@@ -35,21 +36,27 @@ pub async fn listen(listener: TcpListener, node: Arc<Node>) {
         serving.spawn(async move {
             let caller = meet(&node, stream).await;
             drop(permit);
-            if let Some((stream, caller)) = caller {
-                connection::serve_inside(node, Arc::new(stream), caller).await;
+            let Some((stream, caller, back)) = caller else { return };
+            if let Some(back) = &back {
+                node.peers.callers.send_modify(|callers| callers.push(Arc::clone(back)));
+            }
+            connection::serve_inside(Arc::clone(&node), Arc::new(stream), caller).await;
+            if let Some(back) = &back {
+                node.peers.callers.send_modify(|callers| callers.retain(|other| !Arc::ptr_eq(other, back)));
             }
         });
     }
 }
 
-/// Waits for the caller's proof; nothing where it has none.
-async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller)> {
+/// Waits for the caller's proof; nothing where it has none. The connection that a node keeps comes with the way back.
+async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, Option<CallBack>)> {
     let door = node.peers.door()?;
     let _ = stream.set_nodelay(true);
     let admitted = tokio::time::timeout(ADMIT_MAX, admit(&mut stream, node.id(), &door)).await.ok()?.ok()?;
-    let Some(peer) = admitted.peer else { return Some((stream, Caller::Operator)) };
+    let Some(peer) = admitted.peer else { return Some((stream, Caller::Operator, None)) };
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);
-    Some((stream, Caller::Node(peer, gate)))
+    let back = admitted.address.filter(|_| admitted.lane == Lane::Raft).map(|address| Arc::new((peer, address)));
+    Some((stream, Caller::Node(peer, gate), back))
 }

@@ -12,7 +12,7 @@ pub use faults::Faults;
 pub(super) use listener::listen;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
@@ -43,13 +43,19 @@ pub struct Reach {
     pub dead: BTreeSet<BrokerId>,
 }
 
+/// A node that keeps a connection to this one, and where it says that it listens.
+pub type CallBack = Arc<(BrokerId, String)>;
+
 /// The other nodes of the cluster.
 pub struct Peers {
     me: BrokerId,
     /// Nothing for a node that is alone: then nobody is called and nobody let in.
     secret: Option<Secret>,
     incarnation: Uuid,
+    /// Where this node listens for others.
+    address: OnceLock<String>,
     cluster: watch::Sender<Uuid>,
+    callers: watch::Sender<Vec<CallBack>>,
     known: Mutex<BTreeMap<BrokerId, Known>>,
     links: Mutex<BTreeMap<(BrokerId, Lane), Arc<Link>>>,
     reach: watch::Sender<Reach>,
@@ -78,7 +84,9 @@ impl Peers {
             me,
             secret,
             incarnation,
+            address: OnceLock::new(),
             cluster: watch::channel(Uuid::ZERO).0,
+            callers: watch::channel(Vec::new()).0,
             known: Mutex::default(),
             links: Mutex::default(),
             reach: watch::channel(Reach::default()).0,
@@ -103,7 +111,24 @@ impl Peers {
     /// What this node brings to a handshake; nothing where it is alone.
     fn door(&self) -> Option<Door> {
         let secret = self.secret.clone()?;
-        Some(Door { me: Some(self.me), cluster: *self.cluster.borrow(), incarnation: self.incarnation, secret })
+        Some(Door {
+            me: Some(self.me),
+            cluster: *self.cluster.borrow(),
+            incarnation: self.incarnation,
+            address: self.address.get().cloned(),
+            secret,
+        })
+    }
+
+    /// Whoever is called from now on is told that this node listens there.
+    pub fn listens_at(&self, address: String) {
+        let _ = self.address.set(address);
+    }
+
+    /// The nodes that keep a connection to this one, the newest last. A node that was away may know of no other way to a new voter, and gets the
+    /// log that would tell it from that one alone.
+    pub fn callers(&self) -> watch::Receiver<Vec<CallBack>> {
+        self.callers.subscribe()
     }
 
     /// Where a node listens for others. Returns whether the node was not known before.

@@ -216,6 +216,11 @@ impl Term<'_> {
         }
     }
 
+    /// The nodes that are not to come (back), as far as they are not registered. Only a voter that never was is unknown to the next controller.
+    fn sent_away(&self) -> BTreeSet<BrokerId> {
+        self.node.image().departed() | &self.leaving
+    }
+
     fn now(&self) -> Tick {
         self.node.clock.tick()
     }
@@ -301,7 +306,7 @@ impl Term<'_> {
     fn decide(&self, batch: &[Waiting], index: u64) -> (Vec<Record>, Vec<Reply>) {
         let settings = self.node.settings();
         let awaited =
-            if self.now() < self.awaits_until { &self.node.quorum.roles.members().voters - &self.leaving } else { BTreeSet::new() };
+            if self.now() < self.awaits_until { &self.node.quorum.roles.members().voters - &self.sent_away() } else { BTreeSet::new() };
         let mut image = ClusterImage::clone(&self.node.image());
         let (mut records, mut replies) = (Vec::new(), Vec::new());
         if image.cluster_id() == Uuid::ZERO {
@@ -396,14 +401,9 @@ impl Term<'_> {
         let members = self.node.quorum.roles.members();
         let driver = &self.node.quorum.driver;
         let (me, image) = (self.node.id(), self.node.image());
-        let is_sent_away = self.leaving.contains(&me) && image.broker(me).is_none();
-        match change_of_members(&members, &image, &self.leaving) {
+        match change_of_members(&members, &image, &self.sent_away()) {
             None => (),
-            // The next leader would find an even number of voters, not know that one of them goes, and take in yet another.
-            Some(Change::AddVoter(_)) if is_sent_away && limits::VOTERS_MIN <= members.voters.len() => {
-                let _ = driver.give(DriverAsk::HandOver);
-            }
-            // A leader does not strike itself off: the next one does, once it is told who is to go.
+            // A leader does not strike itself off: the next one does.
             Some(Change::Remove(id)) if id == me => drop(driver.give(DriverAsk::HandOver)),
             // One at a time; what does not go through now is tried again.
             Some(change) => drop(driver.ask(|reply| DriverAsk::Change(change, reply)).await),

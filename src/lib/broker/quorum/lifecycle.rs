@@ -16,6 +16,7 @@ use crate::types::{BrokerEpoch, BrokerId};
 use super::super::disk::DiskState;
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
+use super::super::notices::Notice;
 use super::super::server::StartError;
 use super::applier;
 use super::asking::ControlError;
@@ -151,6 +152,9 @@ pub async fn beats(node: Arc<Node>) {
 async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silence: &AtomicU32) {
     let mut seen = node.metadata.watch();
     while let Some(life) = node.quorum.life() {
+        if node.image().departed().contains(&node.id()) {
+            node.partitions.notices().add(&Notice::Unregistered);
+        }
         let role = node.quorum.roles.role();
         let (sent, before) = (Instant::now(), silence.load(Ordering::Relaxed));
         // What comes of it is seen in the image; a report that gets lost is followed by another. The way to the controller and back may take
@@ -161,6 +165,8 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
                     *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent + every + session, index));
                     silence.fetch_sub(before, Ordering::Relaxed);
                     note_cut_off(node, false);
+                } else if let Ok(Ok(BeatAnswer::Stale)) = told {
+                    node.partitions.notices().add(&Notice::Unregistered);
                 }
             }
             _ = node.quorum.roles.changed_from(role) => continue,

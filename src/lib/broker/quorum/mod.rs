@@ -19,7 +19,7 @@ pub use roles::{Members, Role};
 pub(super) use asking::answer_control;
 pub(super) use driver::Ask as DriverAsk;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -37,7 +37,7 @@ use crate::raft::{LOG_FILE, Quorum, QuorumConfig, RaftError, Status};
 use crate::types::{BrokerEpoch, BrokerId, Uuid, limits};
 
 use super::node::Node;
-use super::peers::Peers;
+use super::peers::address_text;
 use super::server::{ServerConfig, StartError};
 use applier::{Applier, ApplierInbox};
 use driver::{Driver, DriverInbox, DriverQueue, TICK};
@@ -234,37 +234,37 @@ pub async fn follow_reach(node: Arc<Node>) {
     }
 }
 
-/// Keeps a connection to each node that the image speaks of.
+/// Keeps a connection to each node that the settings or the image speak of, or that keeps one to this node.
 pub async fn follow_members(node: Arc<Node>) {
-    let mut seen = node.metadata.watch();
-    let mut watched = tokio::task::JoinSet::new();
-    let configured: BTreeSet<BrokerId> = node.config.cluster.iter().flat_map(|cluster| cluster.voters.keys().copied()).collect();
+    let (mut seen, mut callers) = (node.metadata.watch(), node.peers.callers());
+    let (mut tasks, mut watched) = (tokio::task::JoinSet::new(), BTreeMap::new());
     loop {
         let image = seen.borrow_and_update().image.clone();
-        for broker in image.brokers().filter(|broker| !configured.contains(&broker.id)) {
-            let Some((host, port)) = &broker.internal else { continue };
-            if node.peers.learn(broker.id, &super::peers::address_text(host, *port)) {
-                watch_peer(&mut watched, node.peers.clone(), broker.id);
+        let registered = image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
+        // What is set counts most, then what a node says now.
+        let mut addresses: BTreeMap<BrokerId, String> = registered.map(|(id, (host, port))| (id, address_text(host, *port))).collect();
+        addresses.extend(callers.borrow_and_update().iter().map(|caller| (caller.0, caller.1.clone())));
+        addresses.extend(node.config.cluster.iter().flat_map(|cluster| cluster.voters.clone()));
+        drop(image);
+        for (&id, address) in &addresses {
+            if node.peers.learn(id, address) {
+                let peers = node.peers.clone();
+                watched.insert(id, tasks.spawn(async move { peers.watch(id).await }));
             }
         }
         // One that was unregistered may still have to vote for its own going.
         let members = node.quorum.roles.members();
-        for id in node.peers.ids() {
-            if !configured.contains(&id) && image.broker(id).is_none() && !members.voters.contains(&id) {
-                node.peers.forget(id);
-            }
+        for (id, task) in watched.extract_if(.., |id, _| !addresses.contains_key(id) && !members.voters.contains(id)) {
+            task.abort();
+            node.peers.forget(id);
         }
-        drop(image);
+        while tasks.try_join_next().is_some() {}
         tokio::select! {
             changed = seen.changed() => if changed.is_err() { return },
+            _ = callers.changed() => (),
             () = node.quorum.roles.members_changed_from(&members) => (),
         }
     }
-}
-
-/// Keeps a connection to a node, in a task of its own.
-pub fn watch_peer(tasks: &mut tokio::task::JoinSet<()>, peers: Arc<Peers>, id: BrokerId) {
-    tasks.spawn(async move { peers.watch(id).await });
 }
 
 impl Node {

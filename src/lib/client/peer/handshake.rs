@@ -2,7 +2,7 @@
 //!
 //! | from | message | what |
 //! |---|---|---|
-//! | dialer | `Hello` | who it is, whom it wants, its cluster, what for, 32 random bytes |
+//! | dialer | `Hello` | who it is, whom it wants, its cluster, what for, 32 random bytes, where it listens itself |
 //! | listener | `Challenge` | who it is, its cluster, which process, 32 random bytes |
 //! | dialer | `Proof` | HMAC-SHA-256 under the secret of a label and both messages above |
 //! | listener | `Verdict` | 0 and the same with another label, or why not |
@@ -35,6 +35,7 @@ const ENCODING: Version = Version { number: 0, flexible: true };
 message! {
     Hello {
         magic: String => 0.., version: i16 => 0.., from: i32 => 0.., to: i32 => 0.., cluster: Uuid => 0.., lane: i8 => 0.., nonce: Bytes => 0..,
+        address: Option<String> => 0..; tag 0; null 0..,
     }
     Challenge { from: i32 => 0.., cluster: Uuid => 0.., incarnation: Uuid => 0.., nonce: Bytes => 0.. }
     Proof { mac: Bytes => 0.. }
@@ -90,17 +91,21 @@ pub struct Door {
     pub cluster: Uuid,
     /// Names its process among all that were the same node; only the listening side tells it.
     pub incarnation: Uuid,
+    /// Where it listens for nodes, `host:port`; only the dialing side tells it.
+    pub address: Option<String>,
     /// The secret.
     pub secret: Secret,
 }
 
 /// Who came in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
     /// The node; `None` for somebody else with the secret.
     pub peer: Option<BrokerId>,
     /// What it wants the connection for.
     pub lane: Lane,
+    /// Where it can be called back.
+    pub address: Option<String>,
 }
 
 /// Whom we have reached.
@@ -125,6 +130,7 @@ pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Resul
         cluster: door.cluster,
         lane: lane.number(),
         nonce: nonce(),
+        address: door.address.clone(),
     });
     send(&mut stream, &hello).await?;
     let challenge = receive(&mut stream).await?;
@@ -175,7 +181,7 @@ fn admit_judge(me: BrokerId, cluster: Uuid, dialer: &Hello) -> Result<Admitted, 
         return Err(Refused::Same);
     }
     check_cluster(cluster, dialer.cluster)?;
-    Ok(Admitted { peer: BrokerId::new(dialer.from), lane })
+    Ok(Admitted { peer: BrokerId::new(dialer.from), lane, address: dialer.address.clone() })
 }
 
 /// A node that knows no cluster yet may join any whose secret it has.
@@ -227,7 +233,7 @@ mod tests {
 
     fn door(me: i32, cluster: u8, secret: &str) -> Door {
         let cluster = if cluster == 0 { Uuid::ZERO } else { Uuid::from_random([cluster; 16]) };
-        Door { me: BrokerId::new(me), cluster, incarnation: Uuid::ZERO, secret: Secret::new(secret).expect("a secret") }
+        Door { me: BrokerId::new(me), cluster, incarnation: Uuid::ZERO, address: None, secret: Secret::new(secret).expect("a secret") }
     }
 
     type Outcome = (Result<(), PeerError>, Result<Admitted, PeerError>);
@@ -249,7 +255,7 @@ mod tests {
         let check = |got: Outcome, peer| {
             let (dialed, admitted) = got;
             dialed.expect("is let in");
-            assert_eq!(admitted.expect("is let in"), Admitted { peer, lane: Lane::Fetch });
+            assert_eq!(admitted.expect("is let in"), Admitted { peer, lane: Lane::Fetch, address: None });
         };
         check(meet(door(1, 7, "s"), 2, door(2, 7, "s")).await, Some(id(1)));
         check(meet(door(1, 0, "s"), 2, door(2, 7, "s")).await, Some(id(1)));
@@ -312,7 +318,9 @@ mod tests {
     #[test]
     fn a_secret_is_not_shown() {
         let secret = Secret::new("hunter2").expect("a secret");
-        assert!(!format!("{:?}", Door { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, secret }).contains("hunter2"));
+        assert!(
+            !format!("{:?}", Door { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, address: None, secret }).contains("hunter2")
+        );
         assert!(Secret::new("").is_none());
     }
 }
