@@ -133,6 +133,27 @@ fn a_dead_node_gets_nothing_of_one_that_goes() {
 }
 
 #[test]
+fn a_node_that_is_stopped_costs_the_topics_of_brokers_no_replica() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "1"]).good();
+    place.klog(&["group", "reset", "g", "-t", "t", "--to", "0", "-y"]).good();
+    place.ended("add").good();
+    place.cluster("stop 4").good();
+    place.ended("decommission 3 -y").bad(1, &["__consumer_offsets", "klog cluster start 4"]);
+}
+
+#[test]
+fn the_only_voter_founds_no_other_cluster_beside_its_own() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto").good();
+    place.ended("add").good();
+    place.cluster("kill 1").good();
+    fs::remove_dir_all(place.status()["nodes"][0]["data"].as_str().unwrap()).unwrap();
+    place.cluster("start 1").bad(1, &["node 1", "only voter", "node 2"]);
+}
+
+#[test]
 fn a_move_that_is_broken_off_is_taken_back() {
     let place = Place::new();
     place.cluster("up -d -n 4 --port auto").good();

@@ -21,6 +21,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 const MOVED_WITHIN: Duration = Duration::from_secs(180);
 /// How long the quorum may take to let a node go: another controller may have to be elected for it.
 const LET_GO_WITHIN: Duration = Duration::from_secs(60);
+/// How long one try at that may take.
+const LEAVE_TRY_MAX: Duration = Duration::from_secs(5);
 /// How long moves may take to be taken back.
 const TAKEN_BACK_WITHIN: Duration = Duration::from_secs(15);
 /// How long a quorum may take to say who votes in it, and to settle that.
@@ -38,9 +40,10 @@ impl ClusterState {
         let quorum = quorum.map_err(|_| ClusterError::NoController { within: SETTLED_WITHIN })??;
         self.elects_without(id, &quorum)?;
         let (cluster, moving) = client.admin().after_reassignments().await?;
+        let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id).collect();
         // Brokers still speak of a node that died just now.
-        let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id && self.runs(*other)).collect();
-        let mut moves = moves(cluster.topics.values(), id, &others)?;
+        let serves = |other: BrokerId| self.runs(other) && cluster.brokers.contains_key(&other);
+        let mut moves = moves(cluster.topics.values(), id, &others, serves)?;
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
         moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
         Ok(moves)
@@ -224,24 +227,32 @@ impl Cluster {
     }
 
     async fn leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {
-        let client = self.state.client_without(id).await?;
-        let admin = client.admin();
         let leaving = async {
             loop {
-                match admin.unregister_broker(id).await {
-                    // A try before this one may have come so far.
-                    Err(ClientError::Broker { code: ErrorCode::BrokerIdNotRegistered, .. }) | Ok(()) => (),
-                    Err(error) => return Err(error.into()),
+                // A question may get to the node itself, which hears of no controller once it is out: the next client begins with the others.
+                if let Ok(left) = timeout(LEAVE_TRY_MAX, self.leave_quorum_try(id)).await {
+                    return left;
                 }
-                // The controller lets it go from the quorum, too; one that takes the other's place meanwhile has to be told again.
-                let quorum = admin.describe_quorum().await?;
-                if quorum.voters.iter().all(|voter| voter.id != id) {
-                    return Ok(quorum);
-                }
-                sleep(LOOK_EVERY).await;
             }
         };
         timeout(LET_GO_WITHIN, leaving).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: LET_GO_WITHIN }))
+    }
+
+    async fn leave_quorum_try(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {
+        let admin = self.state.client_without(id).await?.admin();
+        match admin.unregister_broker(id).await {
+            // A try before this one may have come so far.
+            Err(ClientError::Broker { code: ErrorCode::BrokerIdNotRegistered, .. }) | Ok(()) => (),
+            Err(error) => return Err(error.into()),
+        }
+        loop {
+            // The controller lets it go from the quorum, too.
+            let quorum = admin.describe_quorum().await?;
+            if quorum.voters.iter().all(|voter| voter.id != id) {
+                return Ok(quorum);
+            }
+            sleep(LOOK_EVERY).await;
+        }
     }
 
     /// Writes down who votes, once that is settled: too few voters, or an even number, take in nodes that follow. What the nodes do not say is
@@ -292,10 +303,16 @@ fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartiti
     held.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
 }
 
-/// Each replica of the node goes to the one of the others that has fewest. An internal topic may have fewer replicas afterwards; one that
-/// somebody made with so many may not.
-fn moves<'a>(topics: impl Iterator<Item = &'a TopicInfo>, id: BrokerId, others: &[BrokerId]) -> Result<Vec<Move>, ClusterError> {
+/// Each replica of the node goes to the one of the others that has fewest, and to one that does not serve only where there is no other. An
+/// internal topic may have fewer replicas afterwards; one that somebody made with so many may not.
+fn moves<'a>(
+    topics: impl Iterator<Item = &'a TopicInfo>,
+    id: BrokerId,
+    others: &[BrokerId],
+    serves: impl Fn(BrokerId) -> bool,
+) -> Result<Vec<Move>, ClusterError> {
     let topics: Vec<&TopicInfo> = topics.collect();
+    let away: BTreeSet<BrokerId> = others.iter().copied().filter(|other| !serves(*other)).collect();
     let mut held: BTreeMap<BrokerId, usize> = others.iter().map(|other| (*other, 0)).collect();
     for replica in topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
         held.entry(*replica).and_modify(|count| *count += 1);
@@ -305,7 +322,7 @@ fn moves<'a>(topics: impl Iterator<Item = &'a TopicInfo>, id: BrokerId, others: 
         for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&id)) {
             let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
             let free = held.iter().filter(|(other, _)| !partition.replicas.contains(other));
-            let to = free.min_by_key(|(_, count)| **count).map(|(other, _)| *other);
+            let to = free.min_by_key(|(other, count)| (away.contains(other), **count)).map(|(other, _)| *other);
             let mut replicas = partition.replicas.clone();
             match to {
                 Some(to) => {
@@ -345,7 +362,7 @@ mod tests {
     }
 
     fn check(topics: &[TopicInfo], others: &[i32], expected: &[(&str, &[i32])]) {
-        let moves = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others)).unwrap();
+        let moves = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others), |_| true).unwrap();
         let moves: Vec<(String, Vec<BrokerId>)> = moves.into_iter().map(|(tp, to)| (tp.to_string(), to)).collect();
         let expected: Vec<(String, Vec<BrokerId>)> = expected.iter().map(|(tp, to)| ((*tp).to_owned(), ids(to))).collect();
         assert_eq!(moves, expected);
@@ -361,7 +378,7 @@ mod tests {
     fn too_few_nodes_are_refused_but_for_internal_topics() {
         check(&[topic("__consumer_offsets", true, &[&[3, 1, 2]])], &[1, 2], &[("__consumer_offsets-0", &[1, 2])]);
         let topics = [topic("t", false, &[&[3, 1, 2]])];
-        let error = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2])).unwrap_err();
+        let error = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2]), |_| true).unwrap_err();
         assert!(matches!(error, ClusterError::TooFewNodes { replicas: 3, left: 2, .. }), "{error}");
     }
 }

@@ -196,6 +196,16 @@ pub enum ClusterError {
         /// Which, and what the last attempt met.
         reason: String,
     },
+    /// The only voter has lost its data, and another node has not.
+    #[error("node {id} is the only voter, and its data in {} are gone: it would begin a cluster that node {other} cannot join", data.display())]
+    OnlyVoterEmpty {
+        /// The voter.
+        id: BrokerId,
+        /// Its folder.
+        data: PathBuf,
+        /// A node that has data.
+        other: BrokerId,
+    },
     /// The only node that runs cannot give its replicas to others.
     #[error("no other node than {id} runs")]
     LastNode {

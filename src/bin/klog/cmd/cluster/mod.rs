@@ -170,6 +170,9 @@ pub fn failure(error: ClusterError) -> Failure {
         ClusterError::PortTaken { .. } => failed("port_taken").hint("--port PORT takes others, --port auto those that are free"),
         ClusterError::DataTaken { .. } => failed("data_taken"),
         ClusterError::DataForeign { .. } => failed("data_foreign").hint("klog cluster up --data DIR takes another place"),
+        ClusterError::OnlyVoterEmpty { .. } => {
+            failed("data_lost").hint("put the folder back; klog cluster rm gives up the data of all nodes")
+        }
         ClusterError::DataOfOther { name, .. } => {
             failed("data_of_other").hint(format!("klog cluster up --name {name} starts it, --data DIR takes another place"))
         }
