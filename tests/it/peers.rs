@@ -134,7 +134,7 @@ async fn a_dead_process_gives_evidence_and_a_silent_one_does_not() {
     let port = Port::free();
     let address = port.address();
     let listener = TcpListener::bind(address).await.unwrap();
-    let peers = Arc::new(Peers::new(id(1), Uuid::ZERO, Some(secret("s"))));
+    let peers = Arc::new(Peers::new(id(1), Uuid::ZERO, None, Some(secret("s"))));
     assert!(peers.learn(id(2), &address.to_string()));
     let watching = tokio::spawn({
         let peers = peers.clone();

@@ -248,6 +248,25 @@ async fn a_node_that_was_away_elects_with_a_voter_that_it_never_heard_of() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_second_process_with_a_nodes_number_is_not_taken_for_it() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.open(4).await;
+    let controller = nodes.controller().await;
+    let peers = &nodes.server(controller).node().peers;
+    let real = until("it is reached", LONG, || peers.incarnation(id(4)));
+    let (callers, config) = (peers.callers(), nodes.config(4, "127.0.0.1:0".into(), "127.0.0.1:0".into()));
+    let second =
+        tokio::spawn(klog::broker::Server::start(klog::broker::ServerConfig { data: config.data.with_extension("second"), ..config }));
+    until("both call", LONG, || (callers.borrow().iter().filter(|caller| caller.id == id(4)).count() == 2).then_some(()));
+    // Something comes between the call and the next connection.
+    create(&nodes, controller, "t", 1).await;
+    peers.call(id(4), Lane::Ping, 0, &klog::wire::api::k18_api_versions::ApiVersionsRequest::default()).await.unwrap();
+    assert_eq!(peers.incarnation(id(4)), Some(real));
+    second.abort();
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_controller_that_is_unregistered_once_gives_up_its_vote_and_says_so() {
     let mut nodes = Nodes::start(3, &[]).await;
     nodes.open(4).await;

@@ -101,7 +101,7 @@ impl Nodes {
         }
     }
 
-    fn config(&self, number: i32, listen: String, internal_listen: String) -> ServerConfig {
+    pub fn config(&self, number: i32, listen: String, internal_listen: String) -> ServerConfig {
         let mut settings = self.settings.clone();
         // Where nodes are in racks, each has one of its own.
         settings.entry("broker.rack".to_owned()).and_modify(|rack| rack.push_str(&number.to_string()));

@@ -88,7 +88,8 @@ fn sasl_of(config: &ServerConfig) -> Result<Vec<SaslMechanism>, StartError> {
 
 impl Node {
     /// Opens the data folder and the metadata quorum in it; nothing runs yet, and no partition is open. Blocks.
-    pub(super) fn open(config: ServerConfig) -> Result<(Node, Parts), StartError> {
+    /// `for_nodes`: where other nodes reach this one.
+    pub(super) fn open(config: ServerConfig, for_nodes: Option<String>) -> Result<(Node, Parts), StartError> {
         let sasl = sasl_of(&config)?;
         let tls = Tls::read(&config.settings).map_err(StartError::Tls)?;
         let authorizer = authorizer_of(&config.settings, config.first_user.as_ref().map(|user| user.name.as_str()))?;
@@ -97,7 +98,7 @@ impl Node {
         let metadata = Metadata::open(&config, &folder)?;
         let settings = metadata.config();
         let incarnation = random_id();
-        let peers = Peers::new(config.node_id, incarnation, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
+        let peers = Peers::new(config.node_id, incarnation, for_nodes, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
         peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
         let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, folder.path())?;
         let partitions = Partitions::new(config.node_id, Arc::clone(&folder));

@@ -21,7 +21,7 @@ pub(super) enum Notice {
     SetAside { folder: PathBuf },
     #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]
     Outdated { folder: PathBuf },
-    #[error("this node was unregistered, and serves nobody any more: stop it, or start it anew to have it join again")]
+    #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
     Unregistered,
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),

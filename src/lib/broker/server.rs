@@ -185,12 +185,10 @@ impl Server {
         let _waker = Waker::start(tokio::runtime::Handle::current())
             .map_err(|error| StartError::Failed(format!("cannot start a thread: {error}")))?;
         let reachable = reachable(&config, address, internal.as_ref().map(|(_, address)| *address));
-        let opened = tokio::task::spawn_blocking(move || Node::open(config)).await;
+        let for_nodes = reachable.internal.as_ref().map(|(host, port)| peers::address_text(host, *port));
+        let opened = tokio::task::spawn_blocking(move || Node::open(config, for_nodes)).await;
         let (node, parts) = opened.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
-        if let Some((host, port)) = &reachable.internal {
-            node.peers.listens_at(peers::address_text(host, *port));
-        }
         let queue = quorum::start(&node, parts);
         let http_address = http.as_ref().map(|(_, address)| *address);
         let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };

@@ -41,7 +41,7 @@ impl ClusterState {
         self.elects_without(id, &quorum)?;
         let (cluster, moving) = client.admin().after_reassignments().await?;
         let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id).collect();
-        // Brokers still speak of a node that died just now.
+        // Brokers still speak of a node that died just now, and one that runs may be fenced or unregistered.
         let serves = |other: BrokerId| self.runs(other) && cluster.brokers.contains_key(&other);
         let mut moves = moves(cluster.topics.values(), id, &others, serves)?;
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));

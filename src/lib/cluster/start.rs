@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::data::{META, is_foreign, opens_logs};
+use super::data::{META, has_quorum, is_foreign, opens_logs};
 use super::home::Home;
 use super::ports::{self, Bound, PortError};
 use super::probe::{self, Address};
@@ -109,7 +109,7 @@ pub async fn start(
     undo: &mut Undo,
 ) -> Result<Vec<Started>, ClusterError> {
     let secret = home.secret()?;
-    founds_no_other(state, ids)?;
+    refuse_empty_voter(state, ids)?;
     let bound = take_ports(home, state, ids).await?;
     home.write(state)?;
     let how = Start { program, home: home.folder(), secret: &secret };
@@ -131,11 +131,10 @@ pub async fn start(
 }
 
 /// An only voter asks nobody: without its data it would begin a new cluster, which those that have some could never join.
-fn founds_no_other(state: &ClusterState, ids: &[BrokerId]) -> Result<(), ClusterError> {
-    let has_data = |node: &NodeState| node.data.join(META).exists();
+fn refuse_empty_voter(state: &ClusterState, ids: &[BrokerId]) -> Result<(), ClusterError> {
     let (voters, others): (Vec<&NodeState>, Vec<&NodeState>) = state.nodes.iter().partition(|node| node.voter);
-    match (&voters[..], others.into_iter().find(|other| has_data(other))) {
-        ([only], Some(other)) if ids.contains(&only.id()) && !has_data(only) => {
+    match (&voters[..], others.into_iter().find(|other| other.data.join(META).exists())) {
+        ([only], Some(other)) if ids.contains(&only.id()) && !has_quorum(&only.data) => {
             Err(ClusterError::OnlyVoterEmpty { id: only.id(), data: only.data.clone(), other: other.id() })
         }
         _ => Ok(()),

@@ -13,7 +13,7 @@ use crate::types::limits;
 
 use super::super::connection::{self, Caller};
 use super::super::node::Node;
-use super::CallBack;
+use super::Calling;
 
 /// How long a stranger may take to prove who it is.
 const ADMIT_MAX: Duration = Duration::from_secs(5);
@@ -37,19 +37,17 @@ pub async fn listen(listener: TcpListener, node: Arc<Node>) {
             let caller = meet(&node, stream).await;
             drop(permit);
             let Some((stream, caller, back)) = caller else { return };
-            if let Some(back) = &back {
-                node.peers.callers.send_modify(|callers| callers.push(Arc::clone(back)));
-            }
-            connection::serve_inside(Arc::clone(&node), Arc::new(stream), caller).await;
-            if let Some(back) = &back {
-                node.peers.callers.send_modify(|callers| callers.retain(|other| !Arc::ptr_eq(other, back)));
+            let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), caller);
+            match back {
+                Some(by) => node.peers.while_called(by, serving).await,
+                None => serving.await,
             }
         });
     }
 }
 
 /// Waits for the caller's proof; nothing where it has none. The connection that a node keeps comes with the way back.
-async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, Option<CallBack>)> {
+async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, Option<Calling>)> {
     let door = node.peers.door()?;
     let _ = stream.set_nodelay(true);
     let admitted = tokio::time::timeout(ADMIT_MAX, admit(&mut stream, node.id(), &door)).await.ok()?.ok()?;
@@ -57,6 +55,6 @@ async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, 
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);
-    let back = admitted.address.filter(|_| admitted.lane == Lane::Raft).map(|address| Arc::new((peer, address)));
+    let back = admitted.address.filter(|_| admitted.lane == Lane::Raft).map(|address| Calling { id: peer, address });
     Some((stream, Caller::Node(peer, gate), back))
 }

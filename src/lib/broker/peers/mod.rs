@@ -12,7 +12,7 @@ pub use faults::Faults;
 pub(super) use listener::listen;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
@@ -44,7 +44,13 @@ pub struct Reach {
 }
 
 /// A node that keeps a connection to this one, and where it says that it listens.
-pub type CallBack = Arc<(BrokerId, String)>;
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Calling {
+    /// Its number.
+    pub id: BrokerId,
+    /// `host:port`.
+    pub address: String,
+}
 
 /// The other nodes of the cluster.
 pub struct Peers {
@@ -53,9 +59,9 @@ pub struct Peers {
     secret: Option<Secret>,
     incarnation: Uuid,
     /// Where this node listens for others.
-    address: OnceLock<String>,
+    address: Option<String>,
     cluster: watch::Sender<Uuid>,
-    callers: watch::Sender<Vec<CallBack>>,
+    callers: watch::Sender<Vec<Calling>>,
     known: Mutex<BTreeMap<BrokerId, Known>>,
     links: Mutex<BTreeMap<(BrokerId, Lane), Arc<Link>>>,
     reach: watch::Sender<Reach>,
@@ -79,12 +85,13 @@ struct Link {
 
 impl Peers {
     /// A node without others, or one of those who share `secret`. `incarnation` names this process among all that were this node.
-    pub fn new(me: BrokerId, incarnation: Uuid, secret: Option<Secret>) -> Peers {
+    /// Whoever is called is told that this node listens at `address`.
+    pub fn new(me: BrokerId, incarnation: Uuid, address: Option<String>, secret: Option<Secret>) -> Peers {
         Peers {
             me,
             secret,
             incarnation,
-            address: OnceLock::new(),
+            address,
             cluster: watch::channel(Uuid::ZERO).0,
             callers: watch::channel(Vec::new()).0,
             known: Mutex::default(),
@@ -115,20 +122,26 @@ impl Peers {
             me: Some(self.me),
             cluster: *self.cluster.borrow(),
             incarnation: self.incarnation,
-            address: self.address.get().cloned(),
+            address: self.address.clone(),
             secret,
         })
     }
 
-    /// Whoever is called from now on is told that this node listens there.
-    pub fn listens_at(&self, address: String) {
-        let _ = self.address.set(address);
-    }
-
     /// The nodes that keep a connection to this one, the newest last. A node that was away may know of no other way to a new voter, and gets the
     /// log that would tell it from that one alone.
-    pub fn callers(&self) -> watch::Receiver<Vec<CallBack>> {
+    pub fn callers(&self) -> watch::Receiver<Vec<Calling>> {
         self.callers.subscribe()
+    }
+
+    /// Counts a node among the [`Peers::callers`] for as long as its connection is served.
+    async fn while_called(&self, by: Calling, serving: impl Future<Output = ()>) {
+        self.callers.send_modify(|callers| callers.push(by.clone()));
+        serving.await;
+        self.callers.send_modify(|callers| {
+            if let Some(at) = callers.iter().position(|caller| *caller == by) {
+                callers.remove(at);
+            }
+        });
     }
 
     /// Where a node listens for others. Returns whether the node was not known before.
@@ -243,8 +256,9 @@ impl Peers {
     /// Keeps the connection to one node until the node is forgotten.
     pub async fn watch(&self, to: BrokerId) {
         let mut rest = RETRY_FIRST;
-        loop {
-            let Ok((address, called)) = self.address(to) else { return };
+        let Ok((_, called)) = self.address(to) else { return };
+        // One that was forgotten and is known anew has another watch.
+        while let Some((address, _)) = self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called)) {
             match self.dial(&address, to, Lane::Raft, WATCH_DIAL_MAX).await {
                 Ok(connection) => {
                     let since = Instant::now();

@@ -154,7 +154,7 @@ struct Term<'a> {
     node: &'a Arc<Node>,
     role: Role,
     leases: Leases,
-    /// Nodes that were unregistered in this term: they vote no more.
+    /// Nodes that somebody asked to unregister in this term. Of one that never was registered the image keeps nothing.
     leaving: BTreeSet<BrokerId>,
     /// Until when voters that have never been there are waited for.
     awaits_until: Tick,
@@ -216,7 +216,7 @@ impl Term<'_> {
         }
     }
 
-    /// The nodes that are not to come (back), as far as they are not registered. Only a voter that never was is unknown to the next controller.
+    /// Nobody waits for these nodes, and they vote no more, unless they are registered.
     fn sent_away(&self) -> BTreeSet<BrokerId> {
         self.node.image().departed() | &self.leaving
     }
@@ -415,13 +415,13 @@ impl Term<'_> {
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
 /// may be the only voter.
-fn change_of_members(members: &Members, image: &ClusterImage, leaving: &BTreeSet<BrokerId>) -> Option<Change> {
+fn change_of_members(members: &Members, image: &ClusterImage, sent_away: &BTreeSet<BrokerId>) -> Option<Change> {
     let is_member = |id: &BrokerId| members.voters.contains(id) || members.learners.contains(id);
     if let Some(missing) = image.brokers().map(|broker| broker.id).find(|id| !is_member(id)) {
         return Some(Change::AddLearner(missing));
     }
     // A voter that has not registered yet is one that is still to come, unless it was sent away.
-    let goes = |id: &BrokerId| leaving.contains(id) && image.broker(*id).is_none();
+    let goes = |id: &BrokerId| sent_away.contains(id) && image.broker(*id).is_none();
     let staying_count = members.voters.iter().filter(|id| !goes(id)).count();
     let mut heirs = members.learners.iter().copied().filter(|id| image.broker(*id).is_some_and(Broker::is_active));
     if (Voting { voters_count: staying_count, followers_count: heirs.clone().count() }).lacks_voter() {

@@ -237,31 +237,32 @@ pub async fn follow_reach(node: Arc<Node>) {
 /// Keeps a connection to each node that the settings or the image speak of, or that keeps one to this node.
 pub async fn follow_members(node: Arc<Node>) {
     let (mut seen, mut callers) = (node.metadata.watch(), node.peers.callers());
-    let (mut tasks, mut watched) = (tokio::task::JoinSet::new(), BTreeMap::new());
+    let mut watched = tokio::task::JoinSet::new();
     loop {
         let image = seen.borrow_and_update().image.clone();
         let registered = image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
-        // What is set counts most, then what a node says now.
-        let mut addresses: BTreeMap<BrokerId, String> = registered.map(|(id, (host, port))| (id, address_text(host, *port))).collect();
-        addresses.extend(callers.borrow_and_update().iter().map(|caller| (caller.0, caller.1.clone())));
+        // Later ones win. What a caller says must not: it may be a second process with the number of one that runs, and would be taken for that.
+        let mut addresses: BTreeMap<_, _> = callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())).collect();
+        addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
         addresses.extend(node.config.cluster.iter().flat_map(|cluster| cluster.voters.clone()));
         drop(image);
         for (&id, address) in &addresses {
             if node.peers.learn(id, address) {
                 let peers = node.peers.clone();
-                watched.insert(id, tasks.spawn(async move { peers.watch(id).await }));
+                watched.spawn(async move { peers.watch(id).await });
             }
         }
         // One that was unregistered may still have to vote for its own going.
         let members = node.quorum.roles.members();
-        for (id, task) in watched.extract_if(.., |id, _| !addresses.contains_key(id) && !members.voters.contains(id)) {
-            task.abort();
+        for id in node.peers.ids().into_iter().filter(|id| !addresses.contains_key(id) && !members.voters.contains(id)) {
             node.peers.forget(id);
         }
-        while tasks.try_join_next().is_some() {}
         tokio::select! {
             changed = seen.changed() => if changed.is_err() { return },
             _ = callers.changed() => (),
+            Some(ended) = watched.join_next() => if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
+                std::panic::resume_unwind(panic);
+            },
             () = node.quorum.roles.members_changed_from(&members) => (),
         }
     }
