@@ -112,7 +112,7 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
     ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     ok(&watched.node, &["produce", "t"], lines(4..=6).as_bytes());
-    let twice = "t-0 is copied up to offset 3, and less can be read";
+    let twice = "t-0 is copied up to offset 3, and no longer has all";
     // Who knows the epoch of its position asks once more without it.
     let cases = [("consume t -o 3 -e", 1, 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 2, 1, twice)];
     for (words, asks_count, code, says) in cases {
@@ -160,7 +160,7 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
         (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
     };
     let verbs = |node: &Node| {
-        ["consume t -g g -e", &format!("mirror {} {} -t t", node.address(), other.address()), "topic copy t c --txn id"]
+        ["consume t -g g -e", &format!("mirror {} {} -t t --groups idle", node.address(), other.address()), "topic copy t c --txn id"]
             .map(|words| run(node, words))
     };
     let mut node = Node::open(data.path(), &[]);
@@ -169,11 +169,14 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
     let kept_len = std::fs::metadata(&segment).unwrap().len();
     let mut node = Node::open(data.path(), &[]);
     ok(&node, &["produce", "t"], lines(4..=6).as_bytes());
+    ok(&node, &["consume", "t", "-g", "before", "-e"], b"");
     assert!(verbs(&node).iter().all(|(code, ..)| *code == Some(0)));
     node.stop();
     std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_len).unwrap();
     let node = Node::open(data.path(), &[]);
     ok(&node, &["produce", "t"], lines(7..=11).as_bytes());
+    ok(&node, &["group", "reset", "g", "--to", "current", "-y"], b"");
+    ok(&node, &["group", "reset", "idle", "--to", "group:before", "-y"], b"");
     let [consumed, mirrored, copied] = verbs(&node);
     assert_eq!(consumed.1, lines(7..=11));
     for (code, _, said) in [consumed, mirrored] {
@@ -183,4 +186,5 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
     let [consumed, mirrored, copied] = verbs(&node);
     assert!(consumed.1.is_empty() && !mirrored.2.contains("is read from") && copied.0 == Some(1), "{consumed:?} {mirrored:?} {copied:?}");
     check(&other, &["consume", "t", "-e"], &lines(1..=11));
+    check(&other, &["consume", "t", "-e", "-g", "idle"], &lines(7..=11));
 }

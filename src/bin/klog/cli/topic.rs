@@ -202,7 +202,7 @@ const COPY: Verb = Verb {
            positions go in the same transactions, the positions as those of a group named ID. Brokers forget these a week after the \
            last run (offsets.retention.minutes). \
            A source that has lost records (an unclean election) ends the copy with an error, also \
-           where it has grown past the position again.",
+           where it has grown past the position again. Not seen: that a second such election has brought back an older log which is longer.",
     examples: &[
         ("klog topic copy orders orders-test -p 12", "the same records in twelve partitions"),
         ("klog topic copy orders archive --txn archiver", "run again, it copies what came since"),

@@ -1,11 +1,12 @@
 //! Under which leader epochs the last records of a partition were written. A position that is committed with its epoch shows a later reader
-//! whether the log was cut below it meanwhile (KIP-320). Must never know a fetch.
+//! whether the log was cut below it meanwhile (KIP-320). Must never know what was read ahead.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::Position;
+use super::{Fetched, Position};
 use crate::types::{LeaderEpoch, Offset};
+use crate::wire::records::split_batches;
 
 /// So many are kept. Who commits behind more changes of leaders than that commits no epoch.
 const RUNS_MAX: usize = 16;
@@ -20,12 +21,26 @@ pub(super) struct Epochs {
 impl Epochs {
     /// For reading that begins there.
     pub(super) fn beginning(position: Position) -> Epochs {
-        let Position::Behind(offset, epoch) = position else { return Epochs::default() };
+        let Position::AfterEpoch(offset, epoch) = position else { return Epochs::default() };
         Epochs { runs: [(offset.get() - 1..offset.get(), epoch)].into() }
     }
 
-    /// A batch with these offsets was read.
-    pub(super) fn note(&mut self, offsets: Range<i64>, epoch: LeaderEpoch) {
+    /// The caller gets this.
+    pub(super) fn take(&mut self, fetched: &Fetched) {
+        if let Some(rewound) = fetched.rewound() {
+            let cut = rewound.start.get();
+            self.runs.retain(|(run, _)| run.start < cut);
+            self.runs.iter_mut().for_each(|(run, _)| run.end = run.end.min(cut));
+        }
+        for batch in split_batches(&fetched.records).flatten() {
+            let header = batch.header();
+            if let Some(epoch) = LeaderEpoch::new(header.leader_epoch) {
+                self.note(header.base_offset..header.last_offset().saturating_add(1), epoch);
+            }
+        }
+    }
+
+    fn note(&mut self, offsets: Range<i64>, epoch: LeaderEpoch) {
         match self.runs.back_mut() {
             Some((run, last)) if *last == epoch => run.end = offsets.end,
             Some(_) | None => self.runs.push_back((offsets, epoch)),
@@ -49,14 +64,18 @@ impl Epochs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::{PartitionIndex, TopicName, TopicPartition};
 
     #[test]
     fn a_position_has_the_epoch_of_the_record_before_it() {
         let (offset, epoch) = (|n| Offset::new(n).expect("not negative"), |n| LeaderEpoch::new(n).expect("not negative"));
-        let mut epochs = Epochs::beginning(Position::Behind(offset(5), epoch(1)));
+        let mut epochs = Epochs::beginning(Position::AfterEpoch(offset(5), epoch(1)));
         epochs.note(7..9, epoch(1));
         epochs.note(12..14, epoch(3));
         let before = [4, 5, 7, 9, 10, 12, 13, 14, 15].map(|at| epochs.before(offset(at)).map_or(-1, LeaderEpoch::get));
         assert_eq!(before, [-1, 1, 1, 1, -1, -1, 3, 3, -1]);
+        let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
+        epochs.take(&Fetched::jump(tp, offset(14), offset(8)));
+        assert_eq!([8, 9, 14].map(|at| epochs.before(offset(at))), [Some(epoch(1)), None, None]);
     }
 }

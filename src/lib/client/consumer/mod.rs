@@ -42,7 +42,7 @@ pub enum Position {
     At(Offset),
     /// At this offset, behind a record of this leader epoch. Where the log was cut below it since, reading goes back to the cut
     /// ([`Fetched::rewound`], KIP-320).
-    Behind(Offset, LeaderEpoch),
+    AfterEpoch(Offset, LeaderEpoch),
     /// Where the log starts.
     Earliest,
     /// Where the log ends.
@@ -56,13 +56,13 @@ pub enum Position {
 impl Position {
     /// Where an earlier reader has left off, with the epoch of its last record if it said that.
     pub fn resumed(offset: Offset, epoch: Option<LeaderEpoch>) -> Position {
-        epoch.map_or(Position::At(offset), |epoch| Position::Behind(offset, epoch))
+        epoch.map_or(Position::At(offset), |epoch| Position::AfterEpoch(offset, epoch))
     }
 
     /// The offset, where no broker has to be asked for it.
     pub fn offset(self) -> Option<Offset> {
         match self {
-            Position::At(offset) | Position::Behind(offset, _) => Some(offset),
+            Position::At(offset) | Position::AfterEpoch(offset, _) => Some(offset),
             Position::Earliest | Position::Latest | Position::AtTime(_) | Position::Committed => None,
         }
     }

@@ -199,7 +199,7 @@ impl Reader {
                 topic_id: topic.and_then(|topic| topic.id).unwrap_or(Uuid::ZERO),
                 offset,
                 leader_epoch: partition.epoch,
-                last_epoch: reading.epochs.last(),
+                last_epoch: reading.last_epoch,
                 bytes_max: self.board.config.partition_bytes_max,
             };
             by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
@@ -265,11 +265,11 @@ impl Reader {
             Ok((offset, epoch)) => {
                 (reading.sought, reading.misses) = (None, 0);
                 // The epoch of what was read elsewhere says nothing of this place.
-                reading.epochs = Epochs::beginning(Position::resumed(offset, epoch));
+                reading.last_epoch = epoch;
                 match reading.ahead.replace(offset) {
                     // What was read before it comes first, and takes the caller's position along.
                     Some(from) => state.queue(token, Fetched::jump(tp.clone(), from, offset)),
-                    None => reading.position = Some(offset),
+                    None => (reading.position, reading.epochs) = (Some(offset), Epochs::beginning(Position::resumed(offset, epoch))),
                 }
                 drop(state);
                 // Someone may wait to learn the position.
@@ -389,7 +389,7 @@ impl Reader {
             ErrorCode::None => self.on_records(&tp, asked, answer),
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
-                self.board.state().partitions.entry(tp).and_modify(|reading| reading.epochs = Epochs::default());
+                self.board.state().partitions.entry(tp).and_modify(|reading| reading.last_epoch = None);
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, asked),
             // To a producer it says that a batch was damaged on its way. Here it is the log, which stays as it is.
@@ -413,14 +413,13 @@ impl Reader {
 
     fn on_records(&self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) {
         let mut records = answer.records.bytes().cloned().unwrap_or_default();
-        let (mut next, mut epochs) = (asked.ask.offset, Vec::new());
+        let (mut next, mut epoch) = (asked.ask.offset, asked.ask.last_epoch);
         let (mut sound_len, mut damage) = (0, None);
         for batch in split_batches(&records) {
             match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((self.end_of(&batch)?, batch))) {
                 Ok((end, batch)) => {
                     next = next.max(end);
-                    epochs
-                        .extend(LeaderEpoch::new(batch.header().leader_epoch).map(|epoch| (batch.header().base_offset..end.get(), epoch)));
+                    epoch = LeaderEpoch::new(batch.header().leader_epoch).or(epoch);
                     sound_len += batch.bytes().len();
                 }
                 Err(reason) => {
@@ -448,7 +447,7 @@ impl Reader {
         let control_shown = state.control_shown;
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(next);
-        epochs.into_iter().for_each(|(offsets, epoch)| reading.epochs.note(offsets, epoch));
+        reading.last_epoch = epoch;
         let fetched = Fetched {
             tp: tp.clone(),
             records,
@@ -500,7 +499,7 @@ impl Reader {
         let mut state = self.board.state();
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.ahead = Some(end.min(asked.ask.offset));
-        reading.epochs = Epochs::default();
+        reading.last_epoch = None;
         if end < asked.ask.offset {
             state.queue(asked.token, Fetched::jump(tp.clone(), asked.ask.offset, end));
             drop(state);
@@ -558,7 +557,7 @@ async fn find(client: &Client, board: &Board, patience: Duration, sought: Vec<(T
     let mut listed: BTreeMap<TopicPartition, (u64, OffsetSpec)> = BTreeMap::new();
     for (tp, token, position) in sought {
         let spec = match (position, board.config.offset_reset) {
-            (Position::At(_) | Position::Behind(..), _) => unreachable!("what is known is not sought"),
+            (Position::At(_) | Position::AfterEpoch(..), _) => unreachable!("what is known is not sought"),
             (Position::Committed, reset) => match (committed.remove(&tp), reset) {
                 (Some(committed), _) => {
                     found.push((tp, token, Ok((committed.offset, committed.epoch))));

@@ -12,7 +12,7 @@ use super::epochs::Epochs;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, Tried, lock};
-use crate::types::{Offset, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
 /// What the consumer's parts share.
 #[derive(Debug)]
@@ -79,10 +79,12 @@ pub(super) struct Reading {
     pub(super) misses: u32,
     /// The caller's position.
     pub(super) position: Option<Offset>,
+    /// Of the records before it. What is read ahead may be of another log already.
+    pub(super) epochs: Epochs,
     /// The next offset to read ahead from.
     pub(super) ahead: Option<Offset>,
-    /// Of the records before that.
-    pub(super) epochs: Epochs,
+    /// The epoch of the last record read ahead.
+    pub(super) last_epoch: Option<LeaderEpoch>,
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
@@ -284,6 +286,7 @@ impl State {
             position: at,
             ahead: at,
             epochs: Epochs::beginning(position),
+            last_epoch: Epochs::beginning(position).last(),
             end,
             paused,
             up_to: None,
@@ -366,6 +369,7 @@ impl State {
             return Some(match came {
                 Ok(fetched) => {
                     reading.position = Some(fetched.next);
+                    reading.epochs.take(&fetched);
                     Event::Records(fetched)
                 }
                 Err(error) => Event::Failed { tp, error },

@@ -187,6 +187,13 @@ impl Handed {
         positions.into_iter().filter_map(|(tp, next)| Some((self.partitions.get(tp)?.clone(), next))).collect()
     }
 
+    /// A partition was cut there: records behind that which are still on their way say nothing of those that take their offsets.
+    pub fn rewind(&mut self, tp: &TopicPartition, cut: Offset) {
+        let index = self.index(tp);
+        let marks = self.marks.iter_mut().filter(|mark| mark.tp == index).map(|mark| &mut mark.next);
+        marks.chain(self.taken.get_mut(&index)).for_each(|next| *next = cut.min(*next));
+    }
+
     /// Forgets a partition that is no longer ours.
     pub fn forget(&mut self, tp: &TopicPartition) {
         if let Some(index) = self.partitions.iter().position(|known| known == tp) {
@@ -275,6 +282,8 @@ mod tests {
         out.flush().unwrap();
         out.began(&tp(1), offset(9));
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(3)), (tp(1), offset(8))]));
+        (0..2).for_each(|partition| out.rewind(&tp(partition), offset(2)));
+        assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(2)), (tp(1), offset(2))]), "none stays behind a cut");
     }
 
     #[test]

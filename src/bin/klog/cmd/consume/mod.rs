@@ -330,7 +330,8 @@ impl Reading<'_> {
                 return Ok(false);
             }
             place::tell_jump(self.talk, fetched, plan.end(fetched.tp()));
-            if fetched.rewound().is_some() {
+            if let Some(rewound) = fetched.rewound() {
+                self.out.rewind(fetched.tp(), rewound.start);
                 // The offset that the group has may be reached again, under another epoch.
                 self.commits.forget(fetched.tp());
             }

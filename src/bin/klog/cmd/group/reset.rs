@@ -82,7 +82,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.table(HEADERS, &rows)?;
     }
     session.confirm(talk, &format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition")), yes)?;
-    let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), CommittedOffset::at(*to))).collect();
+    // A position that is taken over as it is keeps the epoch by which a reader sees that the log was cut below it.
+    let taken = match &target {
+        Target::Current => committed.clone(),
+        Target::Group(other) => session.wait(session.client.admin().group_offsets(other, None))?,
+        Target::Edge(_) | Target::Shift(_) | Target::File(_) => BTreeMap::new(),
+    };
+    let position =
+        |tp, to| CommittedOffset { epoch: taken.get(tp).filter(|at| at.offset == to).and_then(|at| at.epoch), ..CommittedOffset::at(to) };
+    let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
     for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, None))? {
         match (outcome, plan.get(&tp)) {
             (Ok(()), Some(to)) => report.add(row(&tp, *to), object(&tp, *to)),

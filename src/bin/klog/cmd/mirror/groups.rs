@@ -6,9 +6,11 @@ use anyhow::Context;
 use klog::client::{ClientError, CommittedOffset, ErrorCode};
 use klog::types::{Offset, TopicPartition};
 
-use super::{GROUP, Mirror, Missing, Settled};
+use super::{GROUP, Mirror, Missing, Settled, is_gone};
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
+
+type Positions = BTreeMap<TopicPartition, CommittedOffset>;
 
 impl Mirror {
     /// Groups of the source stand in the target where they stand in the source. Those that were moved are added to `moved`. A broker that
@@ -27,9 +29,12 @@ impl Mirror {
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
         for group in all.iter().filter(fits) {
-            let committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
+            let mut committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
             if committed.is_empty() {
                 continue;
+            }
+            if let Err(error) = self.back_to_cuts(&mut committed, settled)? {
+                whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
             }
             let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
             let mut offsets = Vec::new();
@@ -69,6 +74,25 @@ impl Mirror {
             moved.insert(group.clone());
         }
         whole
+    }
+
+    /// Where the source was cut below a position since that was committed, the group has not read what has those offsets now. Positions
+    /// whose leader does not say are taken out, and it gives why.
+    fn back_to_cuts(&self, positions: &mut Positions, settled: &Settled) -> anyhow::Result<Result<(), ClientError>> {
+        let mut whole = Ok(());
+        let is_ours = |tp, epoch| settled.get(tp).is_some_and(|(_, trail)| trail.epoch == Some(epoch));
+        let other = positions.iter().filter_map(|(tp, at)| Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?)));
+        for (tp, found) in self.from.wait(self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()))? {
+            match found {
+                Ok(None) => {}
+                Ok(Some((_, end))) => _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end)),
+                Err(error) => {
+                    positions.remove(&tp);
+                    whole = if is_gone(&error) { whole } else { Err(error) };
+                }
+            }
+        }
+        Ok(whole)
     }
 }
 

@@ -243,8 +243,13 @@ impl<'a> Relay<'a> {
         let tp = fetched.tp();
         let end = self.end(tp);
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        if let Some(rewound) = fetched.rewound().filter(|_| self.positions.is_some()) {
-            return Err(source_cut(tp, rewound.end).into());
+        if let Some(rewound) = fetched.rewound() {
+            if self.positions.is_some() {
+                return Err(source_cut(tp, rewound.end).into());
+            }
+            // The last records from before the cut may be under way.
+            self.to.wait(self.producer.flush())?;
+            lock(&self.ledger).trails.entry(tp.clone()).and_modify(|trail| trail.rewind(rewound.start));
         }
         place::tell_jump(self.talk, fetched, end);
         let (mut bytes, mut oldest) = (0, None);
@@ -389,7 +394,7 @@ pub fn target_remade(topic: &TopicName) -> Failure {
 
 /// What a run in transactions fails with that would have to read again what is copied.
 pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
-    let message = format!("{tp} is copied up to offset {copied_to}, and less can be read of those records now");
+    let message = format!("{tp} is copied up to offset {copied_to}, and no longer has all of those records");
     let hint = "if the source has lost records, copy into a new topic: others take their offsets";
     Failure::failed("source_cut", message).hint(hint)
 }

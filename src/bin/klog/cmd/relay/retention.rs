@@ -26,7 +26,7 @@ impl Retention {
             let (target, time) = (to.1, show_time(oldest.0));
             talk.warn(format!(
                 "the target '{target}' has retention.ms={ms}, and may soon delete records as old as that of {time}: \
-                 klog topic config set {target} retention.ms=-1 keeps them"
+                 with retention.ms=-1 it keeps them"
             ));
         }
     }

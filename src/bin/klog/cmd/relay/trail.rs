@@ -21,7 +21,8 @@ pub struct Trail {
     pub topic: Option<TopicId>,
     /// The same of the target.
     pub target: Option<TopicId>,
-    /// The leader epoch of the source's last record that is settled. A commit that says how long it is kept has no place of its own for it.
+    /// The leader epoch of the source's last record that is settled. It is part of the text: OffsetCommit has it from version 6 on,
+    /// and the time for which a commit is kept only up to version 4.
     pub epoch: Option<LeaderEpoch>,
 }
 
@@ -34,8 +35,6 @@ impl Trail {
     /// The record at `source` was stored at `target`.
     pub fn note(&mut self, source: Offset, target: Offset) {
         self.last = Some((source, target));
-        // The source was cut, and other records have those offsets.
-        while self.points.pop_back_if(|(from, _)| source <= *from).is_some() {}
         let goes_on = self.points.back().is_some_and(|(last_source, last_target)| source - *last_source == target - *last_target);
         if goes_on {
             return;
@@ -45,6 +44,18 @@ impl Trail {
             self.points.pop_front();
             self.cut = true;
         }
+    }
+
+    /// The source was cut there, and other records take those offsets.
+    pub fn rewind(&mut self, cut: Offset) {
+        while self.points.pop_back_if(|(source, _)| cut <= *source).is_some() {}
+        let Some((_, newest)) = self.last.filter(|(source, _)| cut <= *source) else { return };
+        // The offset before the cut may be in a gap of the source: the target is not said to have more than it has.
+        let at_cut = |(source, target): &(Offset, Offset)| {
+            let ahead = RecordCount::new((cut - *source).get() - 1);
+            (*source + ahead, newest.min(*target + ahead))
+        };
+        self.last = self.points.back().map(at_cut);
     }
 
     /// Where a reader that goes on at `source` goes on in the target, which ends at `end`: at the first record that it has not had.
@@ -73,8 +84,8 @@ impl Trail {
         let mut kept: VecDeque<String> = VecDeque::new();
         let id = |id: Option<TopicId>| id.map(|id| id.to_string()).unwrap_or_default();
         let ids = self.topic.or(self.target).map(|_| format!("{}>{}", id(self.topic), id(self.target))).unwrap_or_default();
-        let mut topic = ids + &self.epoch.map(|epoch| format!("@{epoch}")).unwrap_or_default();
-        topic.extend((!topic.is_empty()).then_some(' '));
+        let head = ids + &self.epoch.map(|epoch| format!("@{epoch}")).unwrap_or_default();
+        let topic = if head.is_empty() { head } else { head + " " };
         let mut len = topic.len() + 1;
         let last = self.last.as_ref().filter(|last| self.points.back() != Some(*last));
         for (source, target) in last.into_iter().chain(self.points.iter().rev()) {
@@ -132,6 +143,8 @@ mod tests {
     #[test]
     fn a_source_that_was_cut_leads_to_its_new_records() {
         let mut trail = trail();
+        trail.rewind(offset(6));
+        assert_eq!(trail.source_end(), Some(offset(6)));
         trail.note(offset(6), offset(4));
         assert_eq!([5, 6, 9].map(|at| trail.translate(offset(at), offset(20))), [0, 4, 7].map(Offset::new));
     }

@@ -171,9 +171,9 @@ fn what_was_read_before_a_jump_does_not_take_the_position_back() {
 fn behind_a_jump_the_epoch_before_it_does_not_count() {
     let (mut reader, _, wanted) = asked();
     let (tp, token) = sought(&reader, &wanted);
-    reader.board.state().partitions.values_mut().for_each(|reading| reading.epochs.note(0..1, LeaderEpoch::ZERO));
+    reader.board.state().partitions.values_mut().for_each(|reading| reading.last_epoch = LeaderEpoch::new(3));
     reader.on_found(&tp, token, Ok((Offset::ZERO, None)));
-    assert_eq!(reader.board.state().partitions[&tp].epochs.last(), None);
+    assert_eq!(reader.board.state().partitions[&tp].last_epoch, None);
 }
 
 #[test]
