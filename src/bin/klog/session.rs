@@ -73,15 +73,21 @@ impl Session {
 
     /// Waits for an answer.
     pub fn wait<F: Future>(&self, answer: F) -> F::Output {
+        let mut output = None;
+        self.run(std::pin::pin!(async { output = Some(answer.await) }));
+        output.expect("it has run to its end")
+    }
+
+    /// Not generic, or the runtime's loop would be compiled anew for each question that any verb asks.
+    fn run(&self, mut answer: std::pin::Pin<&mut dyn Future<Output = ()>>) {
         let Some(talk) = self.told_when_slow else { return self.runtime.block_on(answer) };
         self.runtime.block_on(async {
-            let mut answer = std::pin::pin!(answer);
             tokio::select! {
-                done = &mut answer => return done,
+                () = &mut answer => return,
                 () = tokio::time::sleep(SLOW_AFTER) => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
             }
-            answer.await
-        })
+            answer.await;
+        });
     }
 }
 
