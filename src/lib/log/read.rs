@@ -107,7 +107,7 @@ impl Log {
             return Ok((begin, true));
         }
         let (mut to, mut is_limited) = (first.end.max(begin), false);
-        for place in segment.places(begin, &self.folder)?.read_from(source) {
+        for place in segment.places(begin, &self.folder)?.read_from(source).like(first) {
             let place = place?;
             // The first one, whatever its size.
             if place.end() <= to {

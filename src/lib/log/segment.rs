@@ -446,7 +446,15 @@ impl Segment {
 
     /// The batches from `position` on, headers only.
     pub(super) fn places<'a>(&'a self, position: u64, folder: &Path) -> io::Result<Places<'a>> {
-        Ok(Places { segment: self, file: self.file(folder)?, source: ReadFrom::Disk, position, chunk: Vec::new(), chunk_at: 0 })
+        Ok(Places {
+            segment: self,
+            file: self.file(folder)?,
+            source: ReadFrom::Disk,
+            position,
+            chunk: Vec::new(),
+            chunk_at: 0,
+            batch_bytes: 0,
+        })
     }
 
     /// The first batch that holds `offset` or a later one; `None` where the segment ends before.
@@ -516,7 +524,7 @@ fn copy_bytes(file: &LogFile, bytes_len: u64, to: &Path) -> io::Result<()> {
     copy.sync_data()
 }
 
-/// Walks over the batches of a segment, reading a page of the file at a time.
+/// Walks over the batches of a segment, reading a page of the file at a time, or a header where they are larger than that.
 pub(super) struct Places<'a> {
     segment: &'a Segment,
     file: &'a Arc<LogFile>,
@@ -524,6 +532,8 @@ pub(super) struct Places<'a> {
     position: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
+    /// How large the last batch was, or the next one is expected to be.
+    batch_bytes: u64,
 }
 
 const CHUNK_BYTES: usize = 4096;
@@ -535,12 +545,17 @@ impl Places<'_> {
         Places { source, ..self }
     }
 
+    /// Expects batches like this one.
+    pub(super) fn like(self, found: &Found) -> Self {
+        Places { batch_bytes: found.end - found.position, ..self }
+    }
+
     fn header(&mut self) -> Result<BatchHeader, ReadError> {
         let offset_in = |places: &Self| places.position.checked_sub(places.chunk_at).and_then(|at| usize::try_from(at).ok());
         let held = |places: &Self| offset_in(places).is_some_and(|at| at + HEADER_LEN <= places.chunk.len());
         if !held(self) {
             let left = usize::try_from(self.segment.bytes_len - self.position).map_err(io::Error::other)?;
-            self.chunk.resize(left.min(CHUNK_BYTES), 0);
+            self.chunk.resize(left.min(if self.batch_bytes < CHUNK_BYTES as u64 { CHUNK_BYTES } else { HEADER_LEN }), 0);
             self.chunk_at = self.position;
             if self.source == ReadFrom::Disk {
                 self.file.read_at(self.position, &mut self.chunk)?;
@@ -570,7 +585,7 @@ impl Iterator for Places<'_> {
         Some(match self.header() {
             Ok(header) => {
                 let place = Place { position, header };
-                self.position = place.end();
+                (self.position, self.batch_bytes) = (place.end(), place.end() - position);
                 Ok(place)
             }
             Err(error) => {

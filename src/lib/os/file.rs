@@ -7,7 +7,7 @@ use std::io::{self, IoSliceMut};
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
@@ -24,13 +24,18 @@ pub struct LogFile {
     pub(super) file: File,
     /// Whether a sync has failed. Each sync shares the lock until it has noted that.
     sync_failed: RwLock<AtomicBool>,
+    /// The page in which the last read without waiting began, until somebody has asked for that; counted from 1, 0 for none.
+    page_read: AtomicU64,
 }
 
 impl LogFile {
     /// Opens the file at `path`, for reading and writing, and makes it where it is missing.
     pub fn open(path: &Path) -> io::Result<LogFile> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(LogFile { file, sync_failed: RwLock::default() })
+        OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path).map(LogFile::of)
+    }
+
+    fn of(file: File) -> LogFile {
+        LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0) }
     }
 
     /// Its length on disk, in bytes, preallocated ones included.
@@ -51,7 +56,10 @@ impl LogFile {
     /// As [`LogFile::read_at`], unless that would wait for the disk: returns whether `into` is filled. Where the file system cannot say, it waits.
     pub fn read_cached_at(&self, position: u64, into: &mut [u8]) -> io::Result<bool> {
         match preadv2(&self.file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT) {
-            Ok(bytes_len) if bytes_len == into.len() => Ok(true),
+            Ok(bytes_len) if bytes_len == into.len() => {
+                self.page_read.store(page_of(position), Ordering::Relaxed);
+                Ok(true)
+            }
             // A file that ends too soon is an error, and no reason to come again.
             Ok(_) | Err(Errno::AGAIN) if position + into.len() as u64 <= self.bytes_len()? => Ok(false),
             Ok(_) | Err(_) => self.read_at(position, into).map(|()| true),
@@ -128,7 +136,7 @@ const GENTLE_BYTES: u64 = 8 << 20;
 /// Proves nothing. The kernel tells a failure once to each who has the file open, so it is opened anew here: a [`LogFile`] that was open before
 /// still hears of it in its next sync.
 pub fn write_back_gently(path: &Path) -> io::Result<()> {
-    let own = LogFile { file: File::open(path)?, sync_failed: RwLock::default() };
+    let own = LogFile::of(File::open(path)?);
     for part in (0..own.bytes_len()?.div_ceil(GENTLE_BYTES)).take_while(|_| !own.is_deleted()) {
         own.start_write_back(part * GENTLE_BYTES, GENTLE_BYTES)?;
         if let Some(before) = part.checked_sub(1) {
@@ -181,6 +189,12 @@ impl FileSlice {
 
 /// A page of the page cache. Where pages are larger, the bytes are sent all the same.
 pub const PAGE_BYTES: usize = 4096;
+
+/// The page of a position, counted from 1.
+fn page_of(position: u64) -> u64 {
+    position / PAGE_BYTES as u64 + 1
+}
+
 /// The number of `cachestat`, the same on all architectures with the common table of system calls; `libc` does not name it on each.
 const CACHESTAT: c_long = 451;
 
@@ -224,8 +238,9 @@ impl FileSlice {
         };
         // The kernel gives back memory by the page, so any of them may be missing.
         match self.file.is_cached(self.position, last) {
-            // Pages count from when the disk is asked for them, which whoever reads ahead may just have done.
-            Some(true) => is_there(last),
+            // Pages count from when the disk is asked for them, which whoever reads ahead may just have done. Whoever has found where a
+            // slice ends has mostly read in its last page for that.
+            Some(true) => self.file.page_read.swap(0, Ordering::Relaxed) == page_of(last) || is_there(last),
             Some(false) => false,
             None => is_there(self.position) && is_there(last),
         }
