@@ -16,7 +16,7 @@ use crate::types::{Clock as _, Tick, TransactionalId};
 use super::super::coordinators::{Coordinator, Coordinators, NotStored, OwnLog, Sort, State, Stored, Unavailable, batch_of, each_record};
 use super::super::node::Node;
 use super::super::partition::Written;
-use super::{TRANSACTIONS_TOPIC, markers, now, rules};
+use super::{TRANSACTIONS_TOPIC, now, rules, send_markers};
 
 /// The sort of coordinators that has transactional ids.
 pub struct OfTransactions;
@@ -105,7 +105,8 @@ impl Coordinator<OfTransactions> {
     /// on a node alone a transaction ends without a change of tasks. Called without the lock.
     fn mark(self: &Arc<Self>, node: &Arc<Node>, marking: Vec<Marking>) {
         for marking in marking {
-            let mut work: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(markers::write(self.clone(), Arc::downgrade(node), marking));
+            let mut work: Pin<Box<dyn Future<Output = ()> + Send>> =
+                Box::pin(send_markers::write(self.clone(), Arc::downgrade(node), marking));
             if work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
                 node.tasks.spawn(work);
             }

@@ -4,9 +4,9 @@
 mod asking;
 mod coordinator;
 mod gathered;
-mod mark;
-mod markers;
+mod send_markers;
 mod verify;
+mod write_markers;
 
 use std::sync::Arc;
 
