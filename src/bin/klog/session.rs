@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource};
 use klog::cluster::{self, ClusterError};
 use nix::sys::signal::Signal;
 use tokio::runtime::{Builder, Runtime};
@@ -76,6 +76,11 @@ impl Session {
         let mut output = None;
         self.run(std::pin::pin!(async { output = Some(answer.await) }));
         output.expect("it has run to its end")
+    }
+
+    /// All settings of a topic, in order of name.
+    pub fn topic_settings(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.wait(self.client.admin().configs_of(ConfigResource::topic(topic), false))
     }
 
     /// Not generic, or the runtime's loop would be compiled anew for each question that any verb asks.

@@ -59,33 +59,30 @@ pub fn describe(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         None => brokers(&session)?.into_iter().next().ok_or_else(|| Failure::failed("no_broker", "the cluster names no broker"))?,
     };
     let mut report = Report::new(talk, "configs", &["setting", "value", "source", "changes", "also", "about"]);
-    for (_, entries) in session.wait(session.client.admin().describe_configs(&[resource], true))? {
-        let entries = entries?;
-        for entry in entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str())) {
-            let also = entry.synonyms.iter().filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
-            let also: Vec<String> = also
-                .map(|synonym| format!("{}={} ({})", synonym.name, or_dash(synonym.value.as_ref()), source_of(synonym.source)))
-                .collect();
-            let row = vec![
-                entry.name.clone(),
-                value_of(entry),
-                source_of(entry.source).to_owned(),
-                if entry.read_only { "at start" } else { "while running" }.to_owned(),
-                or_dash(Some(also.join(", ")).filter(|also| !also.is_empty())),
-                or_dash(entry.documentation.as_ref().filter(|text| !text.is_empty())),
-            ];
-            let mut object = config_json(entry);
-            object["synonyms"] = entry
-                .synonyms
-                .iter()
-                .map(|synonym| json!({ "name": synonym.name, "value": synonym.value, "source": source_of(synonym.source) }))
-                .collect();
-            object["documentation"] = json!(entry.documentation);
-            report.add(row, object);
-        }
-        for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
-            report.fail(json!({ "name": key }), no_setting(key));
-        }
+    let entries = session.wait(session.client.admin().configs_of(resource, true))?;
+    for entry in entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str())) {
+        let also = entry.synonyms.iter().filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
+        let also: Vec<String> =
+            also.map(|synonym| format!("{}={} ({})", synonym.name, or_dash(synonym.value.as_ref()), source_of(synonym.source))).collect();
+        let row = vec![
+            entry.name.clone(),
+            value_of(entry),
+            source_of(entry.source).to_owned(),
+            if entry.read_only { "at start" } else { "while running" }.to_owned(),
+            or_dash(Some(also.join(", ")).filter(|also| !also.is_empty())),
+            or_dash(entry.documentation.as_ref().filter(|text| !text.is_empty())),
+        ];
+        let mut object = config_json(entry);
+        object["synonyms"] = entry
+            .synonyms
+            .iter()
+            .map(|synonym| json!({ "name": synonym.name, "value": synonym.value, "source": source_of(synonym.source) }))
+            .collect();
+        object["documentation"] = json!(entry.documentation);
+        report.add(row, object);
+    }
+    for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
+        report.fail(json!({ "name": key }), no_setting(key));
     }
     report.finish()
 }
@@ -135,13 +132,8 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 
 /// The names of all settings that brokers have.
 fn settings(session: &Session) -> anyhow::Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
-    if let Some(resource) = brokers(session)?.into_iter().next() {
-        for (_, entries) in session.wait(session.client.admin().describe_configs(&[resource], false))? {
-            names.extend(entries?.into_iter().map(|entry| entry.name));
-        }
-    }
-    Ok(names)
+    let Some(resource) = brokers(session)?.into_iter().next() else { return Ok(BTreeSet::new()) };
+    Ok(session.wait(session.client.admin().configs_of(resource, false))?.into_iter().map(|entry| entry.name).collect())
 }
 
 fn no_setting(key: &str) -> Failure {

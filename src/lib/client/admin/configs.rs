@@ -176,6 +176,11 @@ impl Admin {
         Ok(each)
     }
 
+    /// The same of one resource, whose refusal is the error.
+    pub async fn configs_of(&self, resource: ConfigResource, documentation: bool) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_configs(&[resource], documentation).await?.pop().map_or(Ok(Vec::new()), |(_, entries)| entries)
+    }
+
     /// Changes settings of one resource, all or none; `validate_only` only checks.
     pub async fn alter_configs(&self, resource: &ConfigResource, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {

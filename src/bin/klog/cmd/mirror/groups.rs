@@ -33,7 +33,7 @@ impl Mirror {
             if committed.is_empty() {
                 continue;
             }
-            if let Err(error) = self.back_to_cuts(&mut committed, settled)? {
+            if let Some(error) = self.back_to_cuts(&mut committed, settled)? {
                 whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
             }
             let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
@@ -78,8 +78,8 @@ impl Mirror {
 
     /// Where the source was cut below a position since that was committed, the group has not read what has those offsets now. Positions
     /// whose leader does not say are taken out, and it gives why.
-    fn back_to_cuts(&self, positions: &mut Positions, settled: &Settled) -> anyhow::Result<Result<(), ClientError>> {
-        let mut whole = Ok(());
+    fn back_to_cuts(&self, positions: &mut Positions, settled: &Settled) -> anyhow::Result<Option<ClientError>> {
+        let mut why = None;
         let is_ours = |tp, epoch| settled.get(tp).is_some_and(|(_, trail)| trail.epoch == Some(epoch));
         let other = positions.iter().filter_map(|(tp, at)| Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?)));
         for (tp, found) in self.from.wait(self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()))? {
@@ -88,11 +88,11 @@ impl Mirror {
                 Ok(Some((_, end))) => _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end)),
                 Err(error) => {
                     positions.remove(&tp);
-                    whole = if is_gone(&error) { whole } else { Err(error) };
+                    why = if is_gone(&error) { why } else { Some(error) };
                 }
             }
         }
-        Ok(whole)
+        Ok(why)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::ConfigResource;
 use klog::types::{TopicName, WallMs};
 
 use crate::cmd::topic::now_ms;
@@ -34,8 +33,7 @@ impl Retention {
 
 /// For how long from their own times on a topic keeps records; `None` where that has no end, or cannot be read.
 fn kept_ms((session, topic): Side<'_>) -> Option<i64> {
-    let described = session.wait(session.client.admin().describe_configs(&[ConfigResource::topic(topic.as_str())], false));
-    let entries = described.ok()?.pop()?.1.ok()?;
+    let entries = session.topic_settings(topic.as_str()).ok()?;
     let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
     let deletes = value("cleanup.policy")?.contains("delete") && value("message.timestamp.type") != Some("LogAppendTime");
     value("retention.ms")?.parse().ok().filter(|ms| deletes && 0 <= *ms)

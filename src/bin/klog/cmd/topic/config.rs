@@ -21,7 +21,7 @@ pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
     let keys = texts(matches, "key");
     let session = Session::open(matches, talk)?;
-    show(&read(&session, topic)?, talk, topic, &keys)
+    show(&session.topic_settings(topic)?, talk, topic, &keys)
 }
 
 /// Shows these settings, or all.
@@ -35,14 +35,6 @@ fn show(entries: &[ConfigEntry], talk: Talk, topic: &str, keys: &[&str]) -> anyh
         report.fail(json!({ "name": key }), failure.hint(format!("klog topic config get {topic} lists them")));
     }
     report.finish()
-}
-
-fn read(session: &Session, topic: &str) -> anyhow::Result<Vec<ConfigEntry>> {
-    let mut each = session.wait(session.client.admin().describe_configs(&[ConfigResource::topic(topic)], false))?;
-    match each.pop() {
-        Some((_, entries)) => Ok(entries?),
-        None => Ok(Vec::new()),
-    }
 }
 
 /// Gives settings a value.
@@ -77,7 +69,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     let dry = matches.get_flag("dry-run");
     let session = Session::open(matches, talk)?;
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, dry))?;
-    let mut entries = read(&session, topic)?;
+    let mut entries = session.topic_settings(topic)?;
     if dry {
         talk.note("could be changed; nothing was");
     } else {
@@ -85,7 +77,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
         let until = Instant::now() + SHOWN_WITHIN;
         while !changes.iter().all(|change| is_known(change, &entries)) && Instant::now() < until {
             session.wait(async { tokio::time::sleep(LOOK_EVERY).await });
-            entries = read(&session, topic)?;
+            entries = session.topic_settings(topic)?;
         }
     }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use clap::ArgMatches;
-use klog::client::{
-    ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics,
-};
+use klog::client::{ClientError, CommittedOffset, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
@@ -181,11 +179,6 @@ pub fn like(session: &Session, topic: &TopicInfo) -> anyhow::Result<NewTopic> {
 
 /// What was set for a topic alone.
 pub fn own_settings(session: &Session, topic: &TopicName) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut own = BTreeMap::new();
-    for (_, entries) in session.wait(session.client.admin().describe_configs(&[ConfigResource::topic(topic.as_str())], false))? {
-        for entry in entries?.into_iter().filter(|entry| entry.source == ConfigSource::Topic) {
-            own.extend(entry.value.map(|value| (entry.name, value)));
-        }
-    }
-    Ok(own)
+    let own = session.topic_settings(topic.as_str())?.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
+    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }

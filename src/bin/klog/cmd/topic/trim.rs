@@ -1,7 +1,6 @@
 //! `klog topic trim`.
 
 use clap::ArgMatches;
-use klog::client::ConfigResource;
 use klog::types::{Offset, TopicPartition};
 use serde_json::json;
 
@@ -66,9 +65,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Brokers refuse that too, but do not say why, nor in a dry run. Where the settings cannot be read it is left to them.
 fn refuse_compacted(session: &Session, topic: &str) -> Result<(), Failure> {
-    let described = session.wait(session.client.admin().describe_configs(&[ConfigResource::topic(topic)], false));
-    let mut entries = described.into_iter().flatten().filter_map(|(_, entries)| entries.ok()).flatten();
-    if !entries.any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")) {
+    let entries = session.topic_settings(topic).unwrap_or_default();
+    if !entries.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")) {
         return Ok(());
     }
     let failure =
