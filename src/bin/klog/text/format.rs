@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use super::escape;
 use super::jsonl::{write_base64, write_number, write_string};
 use super::row::Row;
-use super::time::show_time;
+use super::time::{moment, show_time};
 use crate::exit::Failure;
 
 /// A compiled format.
@@ -155,7 +155,7 @@ impl Format {
     }
 
     fn write_date(&self, out: &mut Vec<u8>, ms: i64, format: &str) {
-        let shown = Timestamp::from_millisecond(ms).ok().and_then(|at| strtime::format(format, &at.to_zoned(self.zone.clone())).ok());
+        let shown = moment(ms).and_then(|at| strtime::format(format, &at.to_zoned(self.zone.clone())).ok());
         match shown {
             Some(shown) => out.extend_from_slice(shown.as_bytes()),
             None => write_number(out, ms),

@@ -47,12 +47,14 @@ fn parse_time_in(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
     date(text)
 }
 
-/// RFC 3339 in UTC with milliseconds; the number itself where it is outside of the calendar.
+/// The moment that a record's timestamp means. None outside of the calendar, and for −1, which says that it has none.
+pub fn moment(ms: i64) -> Option<Timestamp> {
+    Timestamp::from_millisecond(ms).ok().filter(|_| ms != -1)
+}
+
+/// RFC 3339 in UTC with milliseconds; the number itself where it is no [`moment`].
 pub fn show_time(ms: i64) -> String {
-    match Timestamp::from_millisecond(ms) {
-        Ok(at) => at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string(),
-        Err(_) => ms.to_string(),
-    }
+    moment(ms).map_or_else(|| ms.to_string(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
 }
 
 /// `10s`, `1m30s`, or a plain number of seconds.
@@ -119,6 +121,7 @@ mod tests {
     #[test]
     fn shown() {
         assert_eq!(show_time(1_700_000_000_123), "2023-11-14T22:13:20.123Z");
+        assert_eq!(show_time(-1), "-1", "a record without a time was not written in 1969");
         assert_eq!(show_time(i64::MIN), i64::MIN.to_string());
     }
 }
