@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use klog::wire::api::{ApiKey, Request};
-use klog::wire::codec::Reader;
-use klog::wire::header::{RequestHeader, encode_request};
+use klog::wire::codec::{Reader, Wire as _, Writer};
+use klog::wire::header::{RequestHeader, encode_request, write_response_header};
 
 use crate::support::Node;
 
@@ -19,12 +19,19 @@ type Event = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send>;
 /// What is still to happen, in this order.
 type Events = Mutex<Vec<(ApiKey, Event)>>;
 
+/// What is said in the node's place: a whole answer without its length, to a request with that header.
+type Said = Box<dyn Fn(&RequestHeader) -> Vec<u8> + Send>;
+
+/// For which kinds of request.
+type Sayings = Mutex<Vec<(ApiKey, Said)>>;
+
 /// See the file's head.
 pub struct Watched {
     pub node: Node,
     /// Where the way begins.
     pub address: String,
     events: Arc<Events>,
+    said: Arc<Sayings>,
     is_cut: Arc<AtomicBool>,
 }
 
@@ -35,7 +42,8 @@ impl Watched {
         let node = Node::start_with(&["--advertise", &address]);
         let events = Arc::<Events>::default();
         let is_cut = Arc::<AtomicBool>::default();
-        let (shared, cut, to) = (Arc::clone(&events), Arc::clone(&is_cut), node.address().to_owned());
+        let said = Arc::<Sayings>::default();
+        let (shared, all_said, cut, to) = (Arc::clone(&events), Arc::clone(&said), Arc::clone(&is_cut), node.address().to_owned());
         thread::spawn(move || {
             for near in listener.incoming() {
                 let (Ok(near), Ok(far)) = (near, TcpStream::connect(&to)) else { continue };
@@ -44,14 +52,14 @@ impl Watched {
                     let _ = io::copy(&mut from, &mut into);
                     let _ = into.shutdown(Shutdown::Both);
                 });
-                let (events, is_cut, to) = (Arc::clone(&shared), Arc::clone(&cut), to.clone());
+                let (events, said, is_cut, to) = (Arc::clone(&shared), Arc::clone(&all_said), Arc::clone(&cut), to.clone());
                 thread::spawn(move || {
-                    let _ = forward(near, &far, &events, &is_cut, &to);
+                    let _ = forward(near, &far, &events, &said, &is_cut, &to);
                     let _ = far.shutdown(Shutdown::Both);
                 });
             }
         });
-        Watched { node, address, events, is_cut }
+        Watched { node, address, events, said, is_cut }
     }
 
     /// Happens when the next request of this kind is on its way, and after what was to happen before.
@@ -81,6 +89,20 @@ impl Watched {
         });
     }
 
+    /// From now on requests of this kind get that answer, and the node does not hear of them. For clients that ask one thing at a time.
+    pub fn answers<R: Request>(&self, response: R::Response)
+    where
+        R::Response: Send + 'static,
+    {
+        let answer = move |header: &RequestHeader| {
+            let mut out = Writer::default();
+            write_response_header(R::KEY, header.version, header.correlation_id, &mut out);
+            response.put(R::KEY.version(header.version), &mut out);
+            out.bytes
+        };
+        self.said.lock().unwrap().push((R::KEY, Box::new(answer)));
+    }
+
     /// While the way is cut, each request ends its connection.
     pub fn set_cut(&self, is_cut: bool) {
         self.is_cut.store(is_cut, Ordering::Relaxed);
@@ -93,7 +115,7 @@ impl Watched {
 }
 
 /// A request has a length, and begins with a number that says its kind.
-fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, is_cut: &AtomicBool, to: &str) -> io::Result<()> {
+fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, said: &Sayings, is_cut: &AtomicBool, to: &str) -> io::Result<()> {
     loop {
         let mut len = [0; 4];
         near.read_exact(&mut len)?;
@@ -112,7 +134,13 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, is_cut: &A
         if request.is_empty() || is_cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        far.write_all(&framed(&request))?;
+        let header = || RequestHeader::read(&mut Reader::new(request.clone().into())).unwrap();
+        let answer =
+            said.lock().unwrap().iter().find(|(api, _)| request.starts_with(&api.number().to_be_bytes())).map(|(_, say)| say(&header()));
+        match answer {
+            Some(answer) => near.write_all(&framed(&answer))?,
+            None => far.write_all(&framed(&request))?,
+        }
     }
 }
 

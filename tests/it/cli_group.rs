@@ -3,7 +3,13 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
+use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::wire::api::k14_sync_group::SyncGroupRequest;
+use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+
+use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
+use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
 /// A topic with ten records at times 10 to 100, of which group g has read three.
@@ -446,4 +452,64 @@ fn what_would_not_be_done_is_told() {
     stdout.read_line(&mut String::new()).unwrap();
     check("delete g", 1, "NON_EMPTY_GROUP");
     check("forget g t", 1, "GROUP_SUBSCRIBED_TO_TOPIC");
+}
+
+/// Apache Kafka lists its share and streams groups, and knows nothing of them when it is asked for a classic or a consumer group.
+#[test]
+fn a_group_of_another_type_is_not_taken_for_dead() {
+    let way = Watched::start();
+    let group = |name: &str, state: &str| ResponseGroup {
+        group_id: name.to_owned(),
+        protocol_type: "streams".to_owned(),
+        group_state: state.to_owned(),
+        group_type: "Streams".to_owned(),
+    };
+    let groups = vec![group("app", "Stable"), group("over", "Empty")];
+    way.answers::<ListGroupsRequest>(ListGroupsResponse { groups, ..ListGroupsResponse::default() });
+    ok(&way.node, &["topic", "create", "t"], b"");
+    let json = |words: &[&str]| serde_json::from_slice::<serde_json::Value>(&ok(&way.node, &[words, &["--json"]].concat(), b"")).unwrap();
+    for (verb, name, want) in [
+        ("list", "app", r#""Stable" "streams" null"#),
+        ("list", "over", r#""Empty" "streams" 0"#),
+        ("describe", "app", r#""Stable" "streams" null"#),
+    ] {
+        let shown = &json(&["group", verb, name])["groups"][0];
+        assert_eq!(format!("{} {} {}", shown["state"], shown["type"], shown["members"]), want);
+    }
+    for (words, told) in [
+        (&["kick", "app", "--all", "-y"][..], "is a streams group"),
+        (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable with members"),
+        (&["delete", "app", "--dry-run"], "NON_EMPTY_GROUP"),
+        (&["describe", "none"], "there is no group"),
+    ] {
+        let did = klog(&way.node, &[&["group"], words].concat(), b"");
+        let said = String::from_utf8_lossy(&did.stderr);
+        assert!(did.status.code() == Some(1) && said.contains(told), "{words:?}: {said}");
+    }
+    ok(&way.node, &["group", "reset", "over", "--to", "0", "-t", "t", "--dry-run"], b"");
+}
+
+#[test]
+fn workers_are_not_shown_as_consumers_without_partitions() {
+    let node = Node::start_with(&["--set", "group.initial.rebalance.delay.ms=0"]);
+    ok(&node, &["topic", "create", "t"], b"");
+    let join = JoinGroupRequest {
+        group_id: "workers".to_owned(),
+        session_timeout_ms: 60_000,
+        rebalance_timeout_ms: 60_000,
+        protocol_type: "connect".to_owned(),
+        protocols: vec![RequestProtocol { name: "sessioned".to_owned(), ..RequestProtocol::default() }],
+        ..JoinGroupRequest::default()
+    };
+    // It has the node find a coordinator.
+    klog(&node, &["group", "describe", "workers"], b"");
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let joined = until("it has joined", LONG, || Some(raw.call(3, &join)).filter(|joined| joined.error_code == 0));
+    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    raw.call(2, &SyncGroupRequest { group_id: join.group_id, generation_id, member_id, ..SyncGroupRequest::default() });
+    let shown = |verb| String::from_utf8(ok(&node, &["group", verb, "workers"], b"")).unwrap();
+    assert!(shown("list").contains("\tconnect/sessioned\t"), "{}", shown("list"));
+    assert!(shown("describe").ends_with("\t-\n"), "{}", shown("describe"));
+    let refused = klog(&node, &["consume", "t", "-g", "workers", "-e"], b"");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("-g names another group"), "{refused:?}");
 }

@@ -230,6 +230,10 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
         (ErrorCode::NonEmptyGroup, "its members have to stop first: klog group describe shows them, klog group kick puts them out"),
         (ErrorCode::UnknownMemberId, "the group has members: they have to stop first"),
+        (
+            ErrorCode::InconsistentGroupProtocol,
+            "its members go by another protocol, as those of Kafka Streams and Connect do (klog group list shows it): -g names another group",
+        ),
         (ErrorCode::TransactionalIdNotFound, "klog txn list shows what there is"),
         (ErrorCode::UnreleasedInstanceId, "the member that has it must leave first: klog group kick puts it out"),
         (ErrorCode::GroupIdNotFound, "klog group list shows what there is"),

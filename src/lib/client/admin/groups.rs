@@ -10,7 +10,7 @@ use super::offsets::known_partition;
 use super::{Admin, ClientError, Each, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
-use crate::client::{Client, GroupProtocol, Topics};
+use crate::client::{Client, Topics};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
@@ -59,11 +59,45 @@ pub struct GroupInfo {
     /// The assignor.
     pub protocol: String,
     /// How its members and the coordinator talk.
-    pub group_protocol: GroupProtocol,
+    pub kind: GroupKind,
     /// Who coordinates it.
     pub coordinator: BrokerId,
-    /// The members in order of id.
+    /// The members in order of id; those of [`GroupKind::Other`] are not known.
     pub members: Vec<GroupMember>,
+}
+
+impl GroupInfo {
+    /// Whether its members share out partitions. Those of Kafka Connect, say, share out other things.
+    pub fn is_of_consumers(&self) -> bool {
+        is_of_consumers(&self.protocol_type)
+    }
+
+    /// How many members it has; `None` where it has some that are not known.
+    pub fn members_count(&self) -> Option<usize> {
+        (!matches!(self.kind, GroupKind::Other(_)) || self.state == "Empty").then_some(self.members.len())
+    }
+}
+
+/// The type of a group, in Kafka's words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GroupKind {
+    /// Its members join and sync.
+    Classic,
+    /// Its coordinator assigns partitions (KIP-848).
+    Consumer,
+    /// One of which no more is known than the list of groups says: `share` (KIP-932), `streams` (KIP-1071).
+    Other(String),
+}
+
+impl GroupKind {
+    /// Its name, in lower case.
+    pub fn as_str(&self) -> &str {
+        match self {
+            GroupKind::Classic => "classic",
+            GroupKind::Consumer => "consumer",
+            GroupKind::Other(name) => name,
+        }
+    }
 }
 
 /// A member of a group.
@@ -79,7 +113,7 @@ pub struct GroupMember {
     pub host: String,
     /// The topics that it wants.
     pub topics: Vec<String>,
-    /// The topics that it wants as a regular expression, which the coordinator knows with [`GroupProtocol::Consumer`] alone.
+    /// The topics that it wants as a regular expression, which the coordinator knows with [`GroupKind::Consumer`] alone.
     pub pattern: Option<String>,
     /// The partitions that it has.
     pub assigned: Vec<TopicPartition>,
@@ -283,11 +317,15 @@ impl Admin {
         let Some(answer) = response.groups.into_iter().next() else {
             return Err(ClientError::broker(subject(group), ErrorCode::UnknownServerError, None));
         };
-        // A group of the new protocol is dead, or unknown, to the old request.
+        // A group of a newer type is dead, or unknown, to the old request.
         let unknown = ErrorCode::from(answer.error_code) == ErrorCode::GroupIdNotFound;
-        let new = if unknown || answer.group_state == "Dead" { self.describe_new_group(group, coordinator).await? } else { None };
-        if let Some(info) = new {
-            return Ok(info);
+        if unknown || answer.group_state == "Dead" {
+            if let Some(info) = self.describe_new_group(group, coordinator).await? {
+                return Ok(info);
+            }
+            if let Some(info) = self.describe_other_group(group, coordinator).await {
+                return Ok(info);
+            }
         }
         if unknown {
             let dead = ResponseGroup { group_state: "Dead".to_owned(), group_id: group.to_owned(), ..ResponseGroup::default() };
@@ -329,10 +367,27 @@ impl Admin {
             state: answer.group_state,
             protocol_type: "consumer".to_owned(),
             protocol: answer.assignor_name,
-            group_protocol: GroupProtocol::Consumer,
+            kind: GroupKind::Consumer,
             coordinator,
             members,
         }))
+    }
+
+    /// A group of a type that neither request describes, as its coordinator lists it; `None` where that does not.
+    async fn describe_other_group(&self, group: &str, coordinator: BrokerId) -> Option<GroupInfo> {
+        let listed = self.client.call(coordinator, &ListGroupsRequest::default()).await.ok()?;
+        let listed = listed.groups.into_iter().find(|listed| listed.group_id == group)?;
+        // One of the known types was made just now.
+        let kind = Some(listed.group_type.to_lowercase()).filter(|kind| !matches!(kind.as_str(), "" | "classic" | "consumer"))?;
+        Some(GroupInfo {
+            group: listed.group_id,
+            state: listed.group_state,
+            protocol_type: listed.protocol_type,
+            protocol: String::new(),
+            kind: GroupKind::Other(kind),
+            coordinator,
+            members: Vec::new(),
+        })
     }
 
     /// What a group has committed: for these partitions (`None` where it has nothing), or for all that it has.
@@ -428,8 +483,13 @@ fn commit_partition(partition_index: i32, committed: CommittedOffset) -> CommitP
     }
 }
 
+/// A group that only keeps positions has no type.
+fn is_of_consumers(protocol_type: &str) -> bool {
+    matches!(protocol_type, "consumer" | "")
+}
+
 fn group_info(answer: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
-    let consumers = answer.protocol_type == "consumer" || answer.protocol_type.is_empty();
+    let consumers = is_of_consumers(&answer.protocol_type);
     let member = |m: crate::wire::api::k15_describe_groups::ResponseMember| {
         // Other kinds of groups put their own things into these bytes.
         let subscribed = if consumers { Subscription::decode(m.member_metadata).ok() } else { None };
@@ -451,7 +511,7 @@ fn group_info(answer: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
         state: answer.group_state,
         protocol_type: answer.protocol_type,
         protocol: answer.protocol_data,
-        group_protocol: GroupProtocol::Classic,
+        kind: GroupKind::Classic,
         coordinator,
         members,
     }

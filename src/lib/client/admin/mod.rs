@@ -17,7 +17,7 @@ mod transactions;
 pub use access::{CredentialChange, QuotaOwner, ScramCredential};
 pub use cluster::{ClusterInfo, LogDirInfo, PartitionSize};
 pub use configs::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym};
-pub use groups::{CommittedOffset, GroupInfo, GroupListing, GroupMember, GroupMetadata};
+pub use groups::{CommittedOffset, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata};
 pub(crate) use groups::{Membership, TopicIds};
 pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::{Feature, QuorumInfo, QuorumMember};

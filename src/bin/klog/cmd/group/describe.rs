@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{CommittedOffset, GroupInfo, GroupMember, GroupProtocol};
+use klog::client::{CommittedOffset, GroupInfo, GroupMember};
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
@@ -120,14 +120,10 @@ fn add(report: &mut Report, group: &Described, lags: &Lags, json: bool) {
             })
         };
         let info = &group.info;
-        let kind = match info.group_protocol {
-            GroupProtocol::Classic => "classic",
-            GroupProtocol::Consumer => "consumer",
-        };
         let object = json!({
-            "group": info.group, "state": info.state, "type": kind, "protocol": info.protocol, "protocol_type": info.protocol_type,
+            "group": info.group, "state": info.state, "type": info.kind.as_str(), "protocol": info.protocol, "protocol_type": info.protocol_type,
             "coordinator": info.coordinator.get(), "lag": lags.total(&group.committed), "partitions": objects,
-            "members": info.members.iter().map(member).collect::<Vec<_>>(),
+            "members": info.members_count().map(|_| info.members.iter().map(member).collect::<Vec<_>>()),
         });
         report.add(Vec::new(), object);
     }
@@ -144,12 +140,12 @@ fn show_members(groups: &[Described], talk: Talk) -> anyhow::Result<()> {
                 or_dash(member.instance_id.as_ref()),
                 member.client_id.clone(),
                 member.host.clone(),
-                member.assigned.len().to_string(),
+                or_dash(info.is_of_consumers().then_some(member.assigned.len())),
             ]);
         }
         if info.members.is_empty() {
             let nobody = || "-".to_owned();
-            rows.push(vec![info.group.clone(), info.state.clone(), nobody(), nobody(), nobody(), nobody(), "0".to_owned()]);
+            rows.push(vec![info.group.clone(), info.state.clone(), nobody(), nobody(), nobody(), nobody(), or_dash(info.members_count())]);
         }
     }
     if !rows.is_empty() {

@@ -26,8 +26,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return report.finish();
     }
     let admin = session.client.admin();
-    let kinds: BTreeMap<String, Option<String>> =
-        session.wait(admin.list_groups())?.0.into_iter().map(|listing| (listing.group, listing.kind)).collect();
     let described = session.wait(admin.describe_groups(&groups))?;
     let mut committed: BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>> = BTreeMap::new();
     for group in &groups {
@@ -56,20 +54,21 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             continue;
         }
         let lag = committed.get(&name).and_then(|offsets| lags.total(offsets));
-        let kind = kinds.get(&name).cloned().flatten().map(|kind| kind.to_lowercase());
+        let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
+        let of_whom = if info.is_of_consumers() { String::new() } else { format!("{}/", info.protocol_type) };
         let row = vec![
             name.clone(),
             info.state.clone(),
-            or_dash(kind.as_ref()),
-            or_dash(protocol.as_ref()),
-            info.members.len().to_string(),
+            kind.to_owned(),
+            or_dash(protocol.as_ref().map(|protocol| format!("{of_whom}{protocol}"))),
+            or_dash(info.members_count()),
             or_dash(lag),
             info.coordinator.to_string(),
         ];
         let object = json!({
-            "group": name, "state": info.state, "type": kind, "protocol": protocol, "members": info.members.len(), "lag": lag,
-            "coordinator": info.coordinator.get(),
+            "group": name, "state": info.state, "type": kind, "protocol": protocol, "members": info.members_count(), "lag": lag,
+            "coordinator": info.coordinator.get(), "protocol_type": info.protocol_type,
         });
         report.add(row, object);
     }

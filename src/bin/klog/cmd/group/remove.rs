@@ -22,7 +22,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let object = json!({ "group": group });
             match info {
                 Ok(info) if info.state == DEAD => report.fail(object, unknown(&group)),
-                Ok(info) if !info.members.is_empty() => {
+                Ok(info) if info.members_count() != Some(0) => {
                     report.fail(object, ClientError::broker(format!("group '{group}'"), ErrorCode::NonEmptyGroup, None))
                 }
                 Ok(_) => report.add(vec![group.clone(), "would be deleted".into()], json!({ "group": group, "deleted": false })),
@@ -101,6 +101,10 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let info = info?;
         if info.state == DEAD {
             return Err(unknown(group).into());
+        }
+        if info.members_count().is_none() {
+            let message = format!("group '{group}' is a {} group, whose members klog cannot put out", info.kind.as_str());
+            return Err(Failure::failed("group_type", message).hint("stop the application instead").into());
         }
         members.extend(info.members);
     }

@@ -126,6 +126,10 @@ fn target(text: &str, now_ms: i64) -> Result<Target, Failure> {
 fn refuse_active(session: &Session, group: &str) -> anyhow::Result<()> {
     for (_, info) in session.wait(session.client.admin().describe_groups(&[group.to_owned()]))? {
         let info = info?;
+        if info.members_count().is_none() {
+            let text = format!("{} group '{group}' is {} with members, which would commit over it", info.kind.as_str(), info.state);
+            return Err(Failure::failed("group_active", text).hint("stop them first").into());
+        }
         if !info.members.is_empty() {
             let clients: BTreeSet<&str> = info.members.iter().map(|member| member.client_id.as_str()).collect();
             let clients = clients.into_iter().collect::<Vec<_>>().join(", ");

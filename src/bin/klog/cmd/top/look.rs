@@ -206,7 +206,7 @@ async fn lags(client: &Client, groups: BTreeMap<String, Said>) -> Result<BTreeMa
         });
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
-            members: said.info.as_ref().map(|info| info.members.len()),
+            members: said.info.as_ref().and_then(GroupInfo::members_count),
             lag: sums.map(|(lag, _)| lag),
             committed: sums.map(|(_, position)| position),
         }
