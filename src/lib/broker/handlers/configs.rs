@@ -92,7 +92,7 @@ pub fn resource_to_change(cx: &Context, resource_type: i8, name: &str) -> Result
         kind::TOPIC => Ok(Resource::Topic(name.to_owned())),
         kind::BROKER => Ok(broker_named(cx, name)?.map_or(Resource::Cluster, Resource::Broker)),
         kind::GROUP => Ok(Resource::Group(name.to_owned())),
-        kind::BROKER_LOGGER => Err((ErrorCode::InvalidConfig, "klog's log level is set at its start (--log).".to_owned())),
+        kind::BROKER_LOGGER => Err((ErrorCode::InvalidConfig, "klog has no loggers, and so no levels to set.".to_owned())),
         kind::CLIENT_METRICS => refuse("klog takes no metrics from clients."),
         other => refuse(format!("Unknown resource type {other}.")),
     }
