@@ -219,3 +219,39 @@ fn a_client_that_is_quicker_than_the_node_leaves_others_their_turn() {
     drop(node);
     flood.join().unwrap();
 }
+
+/// Such a client hears nothing but that its connection has ended, from Kafka too.
+#[test]
+fn the_operator_is_told_once_why_clients_are_sent_away() {
+    let folder = tempfile::tempdir().unwrap();
+    let tls = format!("ssl.keystore.location={}", crate::tls::key_store(folder.path(), "localhost"));
+    let (plain, secure) = (Node::start(), Node::start_with(&["--set", &tls]));
+    let logins = ["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"];
+    let guarded = Node::open_with(&folder.path().join("data"), &logins, ("KLOG_NEW_PASSWORD", "a"));
+    // A length, a key, a version, a number, and no name.
+    let request = |key: u8, version: u8| [0, 0, 0, 10, 0, key, 0, version, 0, 0, 0, 1, 255, 255];
+    let hello = [22, 3, 1, 0, 4, 9, 0, 0, 0];
+    for (node, sent, told) in [
+        (&plain, &request(1, 3)[..], "it asks in version 3 of Fetch, and klog begins at 4"),
+        (&plain, &request(0, 2), "it asks in version 2 of Produce, and klog begins at 3"),
+        (&plain, &hello, "it speaks TLS"),
+        (&plain, b"GET / HTTP/1.1", "socket.request.max.bytes"),
+        (&secure, &request(18, 0), "it speaks no TLS"),
+        (&secure, &hello, "no TLS was agreed on"),
+        (&guarded, &request(3, 1), "it does not log in"),
+        (&guarded, &hello, "it speaks TLS"),
+    ] {
+        for _ in 0..2 {
+            let mut raw = Raw::connect(node.address()).unwrap();
+            raw.send_bytes(sent).unwrap();
+            while let Ok(Some(_)) = raw.read_frame() {}
+        }
+        let said = until(told, LONG, || Some(node.stderr()).filter(|said| said.contains(told)));
+        assert_eq!(said.matches(told).count(), 1, "{said}");
+    }
+    for (setting, told) in [("max.connections=1", "(max.connections,"), ("max.connections.per.ip=1", "(max.connections.per.ip)")] {
+        let node = Node::start_with(&["--set", setting]);
+        let _open = [Raw::connect(node.address()).unwrap(), Raw::connect(node.address()).unwrap()];
+        until(told, LONG, || node.stderr().contains(told).then_some(()));
+    }
+}

@@ -83,7 +83,7 @@ fn clients_may_have_certificates_too() {
 }
 
 /// A key store as Kafka has it in PEM: the key and the certificate in one file.
-fn key_store(folder: &Path, name: &str) -> String {
+pub fn key_store(folder: &Path, name: &str) -> String {
     let file = folder.join("keystore.pem");
     let parts = [format!("{name}-key"), name.to_owned()].map(|part| std::fs::read_to_string(pem(&part)).unwrap());
     std::fs::write(&file, parts.concat()).unwrap();

@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::dispatch::{self, Begun, Close, Later};
 use super::node::Node;
+use super::notices::Unwelcome;
 use crate::client::peer::Gate;
 use crate::types::{BrokerId, limits};
 use line::Line;
@@ -333,7 +334,10 @@ impl Connection {
         let Some(prefix) = self.inbox.first_chunk::<4>() else { return Ok(None) };
         match usize::try_from(i32::from_be_bytes(*prefix)) {
             Ok(length) if length <= self.frame_bytes_max => Ok(Some(length)),
-            Ok(_) | Err(_) => Err(End::Refused),
+            Ok(_) | Err(_) => {
+                self.cx.node.partitions.notices().sent_away(if line::is_tls(*prefix) { Unwelcome::Tls } else { Unwelcome::TooLong });
+                Err(End::Refused)
+            }
         }
     }
 

@@ -19,6 +19,7 @@ use super::connection::turn::Turn;
 use super::context::Context;
 use super::handlers::*;
 use super::monitor::{Asked, Meter};
+use super::notices::Unwelcome;
 use super::quotas::{Answered, Quotas};
 
 mod forward;
@@ -348,7 +349,14 @@ fn begin_free(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut
             out.put(api, 0, correlation_id, &response, &[]);
             Ok(Begun::Done)
         }
-        (false, _) => Err(Close),
+        (false, _) => {
+            // Produce tells a first version that it refuses (P1).
+            let min = served.min_version.max(api.versions().0);
+            if (0..min).contains(&version) {
+                cx.node.partitions.notices().sent_away(Unwelcome::TooOld { api, version, min });
+            }
+            Err(Close)
+        }
     }
 }
 

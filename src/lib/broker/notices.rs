@@ -1,4 +1,4 @@
-//! What a node has found, mostly in its files, that its operator has to know, and no client is told.
+//! What a node has found, in its files or at its door, that its operator has to know, and no client is told.
 //! Owns the words, and that nothing is said twice; must never know where they are written.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 
 use crate::log::FolderError;
 use crate::types::Offset;
+use crate::wire::api::ApiKey;
 
 /// One thing to be told.
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +30,29 @@ pub(super) enum Notice {
     Coordinator { folder: PathBuf, why: String },
     #[error("{0}; the certificates from before serve on")]
     Renewal(std::io::Error),
+    #[error("a client was sent away, and more of its kind will be without a word: {0}")]
+    SentAway(Unwelcome),
+    #[error("further clients wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
+    Crowded(usize),
+}
+
+/// Why a connection is ended of which the client learns no more than that. The words have nothing of a client's choosing, so there are few.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unwelcome {
+    #[error("it asks in version {version} of {}, and klog begins at {min}, as Apache Kafka 4 does: it needs a newer library", api.name())]
+    TooOld { api: ApiKey, version: i16, min: i16 },
+    #[error("it speaks TLS, and this node does not (ssl.keystore.location)")]
+    Tls,
+    #[error("it speaks no TLS, and needs security.protocol=SSL or SASL_SSL")]
+    NoTls,
+    #[error("no TLS was agreed on: it does not trust this node's certificate, or its own is not taken, or it is too old")]
+    Handshake,
+    #[error("it does not log in, and needs security.protocol=SASL_PLAINTEXT or SASL_SSL")]
+    NoLogin,
+    #[error("it does not speak Kafka's protocol, or its request is larger than socket.request.max.bytes")]
+    TooLong,
+    #[error("its address has as many connections as it may have (max.connections.per.ip)")]
+    TooMany,
 }
 
 /// Those of a node.
@@ -40,7 +64,7 @@ pub struct Notices {
 
 #[derive(Debug, Default)]
 struct State {
-    /// There are no more than folders and files.
+    /// There are no more than folders, files and reasons to send a client away.
     known: BTreeSet<String>,
     unsaid: Vec<String>,
 }
@@ -56,6 +80,10 @@ impl Notices {
             state.unsaid.push(words);
             self.added.notify_one();
         }
+    }
+
+    pub(super) fn sent_away(&self, why: Unwelcome) {
+        self.add(&Notice::SentAway(why));
     }
 
     /// Those that nobody has taken yet, oldest first.

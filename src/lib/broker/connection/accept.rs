@@ -14,6 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
 use super::super::node::Node;
+use super::super::notices::{Notice, Unwelcome};
 use crate::config::BrokerConfig;
 
 /// How long accepting rests after the system refused another socket, or when there are as many as there may be.
@@ -96,7 +97,8 @@ pub async fn accept(mut listener: TcpListener, node: Arc<Node>, connections: Arc
     let possible = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let possible = usize::try_from(possible).unwrap_or(usize::MAX);
     loop {
-        while node.settings().connections_max.min(possible) <= connections.count() {
+        while let Some(limit) = Some(node.settings().connections_max.min(possible)).filter(|limit| *limit <= connections.count()) {
+            node.partitions.notices().add(&Notice::Crowded(limit));
             // The limit may be raised meanwhile.
             let _ = tokio::time::timeout(ACCEPT_REST, connections.ended.notified()).await;
         }
@@ -161,7 +163,9 @@ fn begin(node: &Arc<Node>, connections: &Arc<Connections>, stream: TcpStream, pe
     // Without it a client whose machine is gone is noticed when it has been idle for too long.
     let _ = watch_for_life(&stream);
     let stream = Arc::new(stream);
-    let Some(entry) = connections.enter(&stream, peer.ip().to_canonical(), &node.settings()) else { return };
+    let Some(entry) = connections.enter(&stream, peer.ip().to_canonical(), &node.settings()) else {
+        return node.partitions.notices().sent_away(Unwelcome::TooMany);
+    };
     let early = node.quotas.connect(node.clock().tick(), peer.ip());
     let serving = Arc::clone(node);
     node.tasks.serve(async move {

@@ -9,12 +9,18 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
+use super::super::notices::{Notices, Unwelcome};
 use super::outbox::{Outbox, Sent, Taken};
 
 /// So much is encrypted at a time.
 const SEALED_BYTES: usize = 64 << 10;
 /// How whatever a client says first begins under TLS.
 const HANDSHAKE: u8 = 22;
+
+/// Whether what should be a frame's length is the beginning of TLS: the kind of record, and the major version.
+pub fn is_tls(prefix: [u8; 4]) -> bool {
+    prefix.starts_with(&[HANDSHAKE, 3])
+}
 
 /// A client's socket.
 pub struct Line {
@@ -55,9 +61,13 @@ impl Line {
 
     /// One under TLS, once both sides have agreed on it. Who does not speak TLS is told nothing: it would take what TLS has to say for the
     /// length of an answer.
-    pub async fn secure(socket: Arc<TcpStream>, config: Arc<ServerConfig>) -> io::Result<Line> {
+    pub async fn secure(socket: Arc<TcpStream>, config: Arc<ServerConfig>, notices: &Notices) -> io::Result<Line> {
         let mut first = [0];
-        if socket.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
+        if socket.peek(&mut first).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if first != [HANDSHAKE] {
+            notices.sent_away(Unwelcome::NoTls);
             // What nobody has read would make the end look like a failure of the network.
             let _ = socket.try_read(&mut [0; 4096]);
             return Err(io::ErrorKind::InvalidData.into());
@@ -79,6 +89,7 @@ impl Line {
                 read => {
                     read?;
                     if let Err(error) = tls.process_new_packets() {
+                        notices.sent_away(Unwelcome::Handshake);
                         // The client is told why.
                         let _ = tls.write_tls(&mut Raw(&socket));
                         return Err(io::Error::new(io::ErrorKind::InvalidData, error));

@@ -22,8 +22,9 @@ use crate::wire::header::{RequestHeader, decode_response, encode_request};
 use super::super::context::Context;
 use super::super::dispatch::{self, Begun, Close};
 use super::super::node::Node;
+use super::super::notices::Unwelcome;
 use super::super::server::StartError;
-use super::line::Line;
+use super::line::{Line, is_tls};
 use super::outbox::{Outbox, Sent};
 use super::turn::Turn;
 
@@ -135,8 +136,13 @@ impl Visitor<'_> {
                 if failed { Err(Close) } else { Ok(user) }
             }
             // Whoever has not logged in gets nothing, and no reason: so does Kafka.
-            (_, _) => Err(Close),
+            (_, _) => Err(self.send_away(Unwelcome::NoLogin)),
         }
+    }
+
+    fn send_away(&self, why: Unwelcome) -> Close {
+        self.cx.node.partitions.notices().sent_away(why);
+        Close
     }
 
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
@@ -182,8 +188,10 @@ impl Visitor<'_> {
 
     /// The next frame, without its length; not a byte more is read.
     async fn receive(&mut self) -> Result<Bytes, Close> {
-        let length = self.read(4).await?.first_chunk().copied().ok_or(Close)?;
-        let length = usize::try_from(i32::from_be_bytes(length)).ok().filter(|length| *length <= limits::LOGIN_BYTES_MAX).ok_or(Close)?;
+        let prefix = self.read(4).await?.first_chunk().copied().ok_or(Close)?;
+        let length = usize::try_from(i32::from_be_bytes(prefix)).ok().filter(|length| *length <= limits::LOGIN_BYTES_MAX);
+        // Nothing that belongs to a login is so long.
+        let length = length.ok_or_else(|| self.send_away(if is_tls(prefix) { Unwelcome::Tls } else { Unwelcome::NoLogin }))?;
         Ok(self.read(length).await?)
     }
 

@@ -82,7 +82,7 @@ impl Tls {
 
     /// Agrees on TLS with a client; `None` where that fails.
     pub async fn admit(&self, socket: Arc<TcpStream>, notices: &Notices) -> Option<Line> {
-        tokio::time::timeout(HANDSHAKE_MAX, Line::secure(socket, self.config(notices))).await.ok()?.ok()
+        tokio::time::timeout(HANDSHAKE_MAX, Line::secure(socket, self.config(notices), notices)).await.ok()?.ok()
     }
 
     /// The user that a certificate is for; `None` where no rule makes one of it.
