@@ -269,6 +269,27 @@ fn tidy_files_are_short_and_say_what_they_own() {
     assert_none(bad);
 }
 
+/// The library cannot see the table of flags, and its messages are the first that a change of it leaves behind.
+#[test]
+fn tidy_messages_name_flags_that_there_are() {
+    let table = std::process::Command::new(env!("CARGO_BIN_EXE_klog")).arg("--help-json").output().unwrap().stdout;
+    let mut verbs = vec![serde_json::from_slice::<serde_json::Value>(&table).unwrap()];
+    let mut flags = Vec::new();
+    while let Some(verb) = verbs.pop() {
+        flags.extend(verb["flags"].as_array().unwrap().iter().map(|flag| format!("--{}", flag["name"].as_str().unwrap())));
+        verbs.extend(verb["verbs"].as_array().unwrap().iter().cloned());
+    }
+    let mut bad = Vec::new();
+    for source in sources("src/lib") {
+        for (line, (number, _)) in source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"')) {
+            let named =
+                line.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| word.starts_with("--") && !word.ends_with('-'));
+            bad.extend(named.filter(|word| !flags.iter().any(|flag| flag == word)).map(|word| format!("{}:{number}: {word}", source.path)));
+        }
+    }
+    assert_none(bad);
+}
+
 #[test]
 fn tidy_sees_what_it_should() {
     let text = "use crate::{types::{A, B}, wire::C};\nlet x = crate::log::Log; $crate::no; // crate::never";
