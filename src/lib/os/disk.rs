@@ -6,10 +6,11 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 
-use super::durable::{replace_file, sync_folder};
+use super::durable::{is_out_of_files, replace_file, sync_folder};
 
 /// Files by name in one folder. What was written is safe after `sync`, or after `replace`; a crash may lose or tear all the rest.
 pub trait Disk {
@@ -53,10 +54,26 @@ impl FolderDisk {
         if !self.open.contains_key(name) {
             let path = self.folder.join(name);
             let name_is_new = !path.exists();
-            let file = OpenOptions::new().append(true).create(true).open(path)?;
+            let file = patiently(|| OpenOptions::new().append(true).create(true).open(&path))?;
             self.open.insert(name.to_owned(), OpenFile { file, name_is_new });
         }
         Ok(self.open.get_mut(name).expect("it was put there above"))
+    }
+}
+
+/// How long a descriptor is waited for: logs give theirs back each second.
+const DESCRIPTOR_WITHIN: Duration = Duration::from_secs(5);
+/// Between two tries to get one.
+const DESCRIPTOR_REST: Duration = Duration::from_millis(10);
+
+/// Does `work` again while it finds no descriptor. Whoever writes here cannot go on after a failure, and this one says nothing of the disk.
+fn patiently<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let began = Instant::now();
+    loop {
+        match work() {
+            Err(error) if is_out_of_files(&error) && began.elapsed() < DESCRIPTOR_WITHIN => std::thread::park_timeout(DESCRIPTOR_REST),
+            done => return done,
+        }
     }
 }
 
@@ -93,7 +110,7 @@ impl Disk for FolderDisk {
         let open = self.file(name)?;
         open.file.sync_data()?;
         if std::mem::take(&mut open.name_is_new) {
-            sync_folder(&self.folder)?;
+            patiently(|| sync_folder(&self.folder))?;
         }
         Ok(())
     }
@@ -101,13 +118,20 @@ impl Disk for FolderDisk {
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         // The open file is the old one, whatever becomes of the new one.
         self.open.remove(name);
-        replace_file(&self.folder.join(name), bytes)
+        patiently(|| replace_file(&self.folder.join(name), bytes))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_lack_of_a_descriptor_is_waited_out() {
+        let mut failures = [nix::libc::EMFILE, nix::libc::ENFILE, nix::libc::EIO, nix::libc::ENOSPC].into_iter();
+        let done = patiently(|| failures.next().map_or(Ok(()), |errno| Err(io::Error::from_raw_os_error(errno))));
+        assert_eq!(done.expect_err("the disk failed").raw_os_error(), Some(nix::libc::EIO));
+    }
 
     #[test]
     fn a_folder_keeps_what_it_was_given() {
