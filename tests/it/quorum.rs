@@ -247,6 +247,21 @@ async fn a_node_that_was_away_elects_with_a_voter_that_it_never_heard_of() {
     nodes.stop_all().await;
 }
 
+/// Only a controller could write down where it is now, and there is none without its vote.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_that_comes_back_at_another_address_makes_a_majority() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.open(4).await;
+    assert_eq!(nodes.ask(2, 0, &UnregisterBrokerRequest { broker_id: 1 }).await.error_code, 0);
+    for number in [2, 4] {
+        until_voters(&nodes, number, &[2, 3, 4]).await;
+    }
+    [1, 3, 4].into_iter().for_each(|number| nodes.kill(number));
+    nodes.open(4).await;
+    create(&nodes, 2, "t", 2).await;
+    nodes.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_process_with_a_nodes_number_is_not_taken_for_it() {
     let mut nodes = Nodes::start(3, &[]).await;

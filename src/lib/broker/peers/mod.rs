@@ -259,7 +259,18 @@ impl Peers {
         let Ok((_, called)) = self.address(to) else { return };
         // One that was forgotten and is known anew has another watch.
         while let Some((address, _)) = self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called)) {
-            match self.dial(&address, to, Lane::Raft, WATCH_DIAL_MAX).await {
+            let mut dialed = self.dial(&address, to, Lane::Raft, WATCH_DIAL_MAX).await;
+            if dialed.is_err()
+                && let Some(moved) = self.dial_caller(to, &address).await
+            {
+                tokio::select! {
+                    // What was refused before says nothing of who has just hung up.
+                    () = self.watch_one(to, moved) => dialed = Err(PeerError::Ended),
+                    known = self.dial_until_there(to) => dialed = known,
+                }
+                self.set_reach(|reach| dialed.is_err() && reach.connected.remove(&to));
+            }
+            match dialed {
                 Ok(connection) => {
                     let since = Instant::now();
                     self.watch_one(to, connection).await;
@@ -275,6 +286,23 @@ impl Peers {
             tokio::select! {
                 () = tokio::time::sleep(rest) => rest = (rest * 2).min(RETRY_LAST),
                 () = called.notified() => rest = RETRY_FIRST,
+            }
+        }
+    }
+
+    /// A node that is not where it is known to be, and calls from elsewhere. Only a controller writes a new address down, and there may be none
+    /// without its vote.
+    async fn dial_caller(&self, to: BrokerId, not_at: &str) -> Option<PeerConnection> {
+        let caller = self.callers.borrow().iter().rfind(|caller| caller.id == to && caller.address != not_at).cloned()?;
+        self.dial(&caller.address, to, Lane::Raft, WATCH_DIAL_MAX).await.ok()
+    }
+
+    /// Until a node answers where it is known to be, or is forgotten: the caller may have been a second process with its number.
+    async fn dial_until_there(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
+        loop {
+            tokio::time::sleep(RETRY_LAST).await;
+            if let Ok(connection) = self.dial(&self.address(to)?.0, to, Lane::Raft, WATCH_DIAL_MAX).await {
+                return Ok(connection);
             }
         }
     }
