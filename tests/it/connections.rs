@@ -238,6 +238,7 @@ fn the_operator_is_told_once_why_clients_are_sent_away() {
         (&plain, b"GET / HTTP/1.1", "socket.request.max.bytes"),
         (&secure, &request(18, 0), "it speaks no TLS"),
         (&secure, &hello, "no TLS was agreed on"),
+        (&guarded, b"GET / HTTP/1.1", "socket.request.max.bytes"),
         (&guarded, &request(3, 1), "it does not log in"),
         (&guarded, &hello, "it speaks TLS"),
     ] {

@@ -73,7 +73,7 @@ pub async fn serve(node: Arc<Node>, stream: Arc<TcpStream>, peer: SocketAddr, lo
         Some(tls) => {
             let Some(line) = tls.admit(stream, cx.node.partitions.notices()).await else { return };
             if let Some(certificate) = line.certificate() {
-                let Some(user) = tls.user_of(certificate) else { return };
+                let Some(user) = tls.user_of(certificate) else { return cx.node.partitions.notices().sent_away(Unwelcome::NoUser) };
                 cx.user = user.into();
             }
             cx.local_name = line.asked_for().map(Into::into);
@@ -335,7 +335,7 @@ impl Connection {
         match usize::try_from(i32::from_be_bytes(*prefix)) {
             Ok(length) if length <= self.frame_bytes_max => Ok(Some(length)),
             Ok(_) | Err(_) => {
-                self.cx.node.partitions.notices().sent_away(if line::is_tls(*prefix) { Unwelcome::Tls } else { Unwelcome::TooLong });
+                self.cx.node.partitions.notices().sent_away(line::overlong(*prefix));
                 Err(End::Refused)
             }
         }

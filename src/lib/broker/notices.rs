@@ -32,7 +32,7 @@ pub(super) enum Notice {
     Renewal(std::io::Error),
     #[error("a client was sent away, and more of its kind will be without a word: {0}")]
     SentAway(Unwelcome),
-    #[error("further clients wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
+    #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
     Crowded(usize),
 }
 
@@ -47,6 +47,8 @@ pub(super) enum Unwelcome {
     NoTls,
     #[error("no TLS was agreed on: it does not trust this node's certificate, or its own is not taken, or it is too old")]
     Handshake,
+    #[error("no rule of ssl.principal.mapping.rules makes a user of its certificate")]
+    NoUser,
     #[error("it does not log in, and needs security.protocol=SASL_PLAINTEXT or SASL_SSL")]
     NoLogin,
     #[error("it does not speak Kafka's protocol, or its request is larger than socket.request.max.bytes")]

@@ -17,9 +17,9 @@ const SEALED_BYTES: usize = 64 << 10;
 /// How whatever a client says first begins under TLS.
 const HANDSHAKE: u8 = 22;
 
-/// Whether what should be a frame's length is the beginning of TLS: the kind of record, and the major version.
-pub fn is_tls(prefix: [u8; 4]) -> bool {
-    prefix.starts_with(&[HANDSHAKE, 3])
+/// What it means that a frame's length is beyond all limits. TLS begins with its kind of record and its major version.
+pub fn overlong(prefix: [u8; 4]) -> Unwelcome {
+    if prefix.starts_with(&[HANDSHAKE, 3]) { Unwelcome::Tls } else { Unwelcome::TooLong }
 }
 
 /// A client's socket.

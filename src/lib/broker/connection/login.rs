@@ -24,7 +24,7 @@ use super::super::dispatch::{self, Begun, Close};
 use super::super::node::Node;
 use super::super::notices::Unwelcome;
 use super::super::server::StartError;
-use super::line::{Line, is_tls};
+use super::line::{Line, overlong};
 use super::outbox::{Outbox, Sent};
 use super::turn::Turn;
 
@@ -189,9 +189,11 @@ impl Visitor<'_> {
     /// The next frame, without its length; not a byte more is read.
     async fn receive(&mut self) -> Result<Bytes, Close> {
         let prefix = self.read(4).await?.first_chunk().copied().ok_or(Close)?;
-        let length = usize::try_from(i32::from_be_bytes(prefix)).ok().filter(|length| *length <= limits::LOGIN_BYTES_MAX);
-        // Nothing that belongs to a login is so long.
-        let length = length.ok_or_else(|| self.send_away(if is_tls(prefix) { Unwelcome::Tls } else { Unwelcome::NoLogin }))?;
+        let length = u32::from_be_bytes(prefix) as usize;
+        if limits::LOGIN_BYTES_MAX < length {
+            let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
+            return Err(self.send_away(if is_request { Unwelcome::NoLogin } else { overlong(prefix) }));
+        }
         Ok(self.read(length).await?)
     }
 
