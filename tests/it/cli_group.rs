@@ -458,15 +458,16 @@ fn what_would_not_be_done_is_told() {
 #[test]
 fn a_group_of_another_type_is_not_taken_for_dead() {
     let way = Watched::start();
-    let group = |name: &str, state: &str| ResponseGroup {
+    let group = |name: &str, kind: &str, state: &str| ResponseGroup {
         group_id: name.to_owned(),
-        protocol_type: "streams".to_owned(),
+        protocol_type: kind.to_lowercase(),
         group_state: state.to_owned(),
-        group_type: "Streams".to_owned(),
+        group_type: kind.to_owned(),
     };
-    let groups = vec![group("app", "Stable"), group("over", "Empty")];
+    let groups = vec![group("app", "Streams", "Stable"), group("over", "Streams", "Empty"), group("queue", "Share", "Empty")];
     way.answers::<ListGroupsRequest>(ListGroupsResponse { groups, ..ListGroupsResponse::default() });
     ok(&way.node, &["topic", "create", "t"], b"");
+    ok(&way.node, &["produce", "t"], b"1\n");
     let json = |words: &[&str]| serde_json::from_slice::<serde_json::Value>(&ok(&way.node, &[words, &["--json"]].concat(), b"")).unwrap();
     for (verb, name, want) in [
         ("list", "app", r#""Stable" "streams" null"#),
@@ -480,12 +481,19 @@ fn a_group_of_another_type_is_not_taken_for_dead() {
         (&["kick", "app", "--all", "-y"][..], "is a streams group"),
         (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable with members"),
         (&["delete", "app", "--dry-run"], "NON_EMPTY_GROUP"),
+        (&["export", "queue"], "is a share group"),
+        (&["forget", "queue", "t", "--dry-run"], "is a share group"),
+        (&["reset", "queue", "--to", "0", "-t", "t", "--dry-run"], "is a share group"),
+        (&["reset", "other", "--to", "group:queue", "--dry-run"], "is a share group"),
         (&["describe", "none"], "there is no group"),
     ] {
         let did = klog(&way.node, &[&["group"], words].concat(), b"");
         let said = String::from_utf8_lossy(&did.stderr);
         assert!(did.status.code() == Some(1) && said.contains(told), "{words:?}: {said}");
     }
+    let target = Node::start();
+    let mirrored = klog(&way.node, &["mirror", &way.address, target.address(), "--groups", "queue"], b"");
+    assert!(!mirrored.status.success() && String::from_utf8_lossy(&mirrored.stderr).contains("is a share group"), "{mirrored:?}");
     ok(&way.node, &["group", "reset", "over", "--to", "0", "-t", "t", "--dry-run"], b"");
 }
 

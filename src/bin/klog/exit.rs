@@ -228,7 +228,7 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::RecordListTooLarge, "the topic's segment.bytes is the limit: klog topic config"),
         (ErrorCode::TopicAlreadyExists, "--if-not-exists makes that a success"),
         (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
-        (ErrorCode::NonEmptyGroup, "its members have to stop first: klog group describe shows them, klog group kick puts them out"),
+        (ErrorCode::NonEmptyGroup, "its members have to stop first: where klog group describe shows them, klog group kick puts them out"),
         (ErrorCode::UnknownMemberId, "the group has members: they have to stop first"),
         (
             ErrorCode::InconsistentGroupProtocol,

@@ -12,7 +12,7 @@ use crate::session::Session;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let group = text(matches, "group").unwrap_or_default();
     let session = Session::open(matches, talk)?;
-    let committed = session.wait(session.client.admin().group_offsets(group, None))?;
+    let committed = super::positions(&session, group)?;
     if committed.is_empty() {
         let failure = Failure::failed("nothing_committed", format!("group '{group}' has committed nothing"));
         return Err(failure.hint("klog group list shows what there is").into());

@@ -25,6 +25,26 @@ pub fn unknown(group: &str) -> Failure {
     Failure::failed("unknown_group", format!("there is no group '{group}'")).hint("klog group list shows what there is")
 }
 
+/// The type of groups that keep their positions elsewhere (KIP-932): to whoever asks for them, they have committed nothing.
+pub const SHARE: &str = "share";
+
+/// A group of that type was named.
+pub fn share_group(group: &str) -> Failure {
+    let message = format!("group '{group}' is a share group, whose positions klog can neither read nor move");
+    Failure::failed("group_type", message).hint("Kafka's kafka-share-groups.sh can")
+}
+
+/// What a group has committed; an error for a share group.
+fn positions(session: &Session, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
+    let admin = session.client.admin();
+    let committed = session.wait(admin.group_offsets(group, None))?;
+    let is_share = || {
+        let described = session.wait(admin.describe_groups(&[group.to_owned()]));
+        described.into_iter().flatten().any(|(_, info)| info.is_ok_and(|info| info.kind.as_str() == SHARE))
+    };
+    if committed.is_empty() && is_share() { Err(share_group(group).into()) } else { Ok(committed) }
+}
+
 /// The groups of all brokers.
 fn list_all(session: &Session) -> Result<(Vec<GroupListing>, Vec<Missing>), ClientError> {
     let (groups, failed) = session.wait(session.client.admin().list_groups())?;

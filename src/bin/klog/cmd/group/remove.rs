@@ -50,7 +50,7 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topics = names(matches, "topic");
     let session = Session::open(matches, talk)?;
     let admin = session.client.admin();
-    let committed = session.wait(admin.group_offsets(group, None))?;
+    let committed = super::positions(&session, group)?;
     let tps: Vec<TopicPartition> = committed.keys().filter(|tp| topics.contains(&tp.topic.as_str())).cloned().collect();
     let mut report = Report::new(talk, "partitions", &["group", "topic", "partition", "result"]);
     let row = |tp: &TopicPartition, result: &str| vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()];
@@ -61,12 +61,13 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     if matches.get_flag("dry-run") {
         let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;
-        let members = described.into_iter().next().map(|(_, info)| info).transpose()?.map(|info| info.members).unwrap_or_default();
+        let info = described.into_iter().next().map(|(_, info)| info).transpose()?;
         for tp in &tps {
             let reads = |member: &GroupMember| {
                 member.topics.iter().any(|topic| topic == tp.topic.as_str()) || member.assigned.iter().any(|has| has.topic == tp.topic)
             };
-            match members.iter().any(reads) {
+            // Members that are not known may read anything.
+            match info.as_ref().is_some_and(|info| info.members_count().is_none() || info.members.iter().any(reads)) {
                 true => report.fail(object(tp), ClientError::broker(tp.to_string(), ErrorCode::GroupSubscribedToTopic, None)),
                 false => report.add(row(tp, "would be forgotten"), object(tp)),
             }

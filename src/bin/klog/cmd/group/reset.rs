@@ -35,8 +35,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let group = text(matches, "group").unwrap_or_default();
     let target = target(text(matches, "to").unwrap_or_default(), now_ms())?;
     let session = Session::open(matches, talk)?;
+    let committed = super::positions(&session, group)?;
     refuse_active(&session, group)?;
-    let committed = session.wait(session.client.admin().group_offsets(group, None))?;
     let scope = scope(&session, &texts(matches, "topic"), &committed, &target)?;
     let plan = plan(&session, group, &target, scope.as_ref(), &committed)?;
     if plan.is_empty() {
@@ -181,7 +181,7 @@ fn plan(
             Some(parse_file(&text, group).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure })?)
         }
         Target::Group(other) => {
-            let theirs = session.wait(session.client.admin().group_offsets(other, None))?;
+            let theirs = super::positions(session, other)?;
             Some(theirs.into_iter().map(|(tp, committed)| (tp, committed.offset)).collect())
         }
     };

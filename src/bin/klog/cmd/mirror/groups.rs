@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use klog::client::{ClientError, CommittedOffset, ErrorCode};
+use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupListing};
 use klog::types::{Offset, TopicPartition};
 
 use super::{GROUP, Mirror, Missing, Settled, is_gone};
+use crate::cmd::group::{SHARE, share_group};
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
 
@@ -22,13 +23,18 @@ impl Mirror {
         let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
         let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
         let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
-        let all: BTreeSet<String> = listed.into_iter().map(|listing| listing.group).collect();
+        let is_share = |listing: &GroupListing| listing.kind.as_ref().is_some_and(|kind| kind.eq_ignore_ascii_case(SHARE));
+        let all: BTreeMap<String, bool> = listed.iter().map(|listing| (listing.group.clone(), is_share(listing))).collect();
         let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
-        let fits = |group: &&String| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
+        let fits = |group: &str| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
-        for group in all.iter().filter(fits) {
+        for (group, is_share) in all.iter().filter(|(group, _)| fits(group)) {
+            if *is_share {
+                self.miss(Missing::Group(group.clone()), share_group(group));
+                continue;
+            }
             let mut committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
             if committed.is_empty() {
                 continue;
@@ -60,17 +66,21 @@ impl Mirror {
                 continue;
             }
             let outcomes = self.to.wait(ours.commit_group_offsets(group, &offsets, None))?;
-            let is_active = |error: &ClientError| error.code() == Some(ErrorCode::UnknownMemberId);
-            if outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(is_active)) {
+            let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
+            if is_refused(ErrorCode::GroupIdNotFound) {
+                let message =
+                    format!("group {group} is not moved: the target has a group of that name which takes no commits (a share group?)");
+                self.miss(Missing::Group(group.clone()), Failure::failed("group_type", message));
+                continue;
+            }
+            if is_refused(ErrorCode::UnknownMemberId) {
                 // It runs in the target already, and knows better.
                 if self.active.borrow_mut().insert(group.clone()) {
                     self.talk.warn(format!("group {group} has members in the target and is left alone"));
                 }
                 continue;
             }
-            for (tp, outcome) in outcomes {
-                outcome.with_context(|| format!("group {group}, {tp}"))?;
-            }
+            outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("in the target")?;
             moved.insert(group.clone());
         }
         whole
