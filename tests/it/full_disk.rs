@@ -134,10 +134,14 @@ fn a_full_disk_refuses_appends_and_nothing_else() {
 
 /// Has the node delete all records before an offset.
 fn delete_before(raw: &mut Raw, offset: i64) {
+    assert_eq!(ask_to_delete(raw, offset), ErrorCode::None);
+}
+
+fn ask_to_delete(raw: &mut Raw, offset: i64) -> ErrorCode {
     let partition = k21_delete_records::RequestPartition { partition_index: 0, offset };
     let topic = k21_delete_records::RequestTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
     let deleted = raw.call(2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 5000 });
-    assert_eq!(ErrorCode::from(deleted.topics[0].partitions[0].error_code), ErrorCode::None);
+    ErrorCode::from(deleted.topics[0].partitions[0].error_code)
 }
 
 /// A producer tries on by itself, and nobody would know what to do.
@@ -269,4 +273,20 @@ fn a_limit_on_the_size_of_files_ends_no_node() {
     let mut raw = Raw::connect(node.address()).unwrap();
     assert_eq!([(); 2].map(|()| produce(&mut raw, 700_000).0), [ErrorCode::None, ErrorCode::KafkaStorageError]);
     assert_eq!(readable(&mut raw, 0), 1);
+}
+
+/// As one that turns read-only does, which not every machine lets a test bring about.
+#[test]
+fn a_folder_that_takes_nothing_is_told_and_no_trim_is_vouched_for() {
+    let node = Node::start_with(&["--http", "127.0.0.1:0", "--set", "broker.heartbeat.interval.ms=100"]);
+    ok(&node, &["topic", "create", TOPIC], b"");
+    let (pages, away, mut raw) = (http_address(&node), node.data().with_extension("away"), Raw::connect(node.address()).unwrap());
+    assert_eq!(produce(&mut raw, 10).0, ErrorCode::None);
+    std::fs::rename(node.data(), &away).unwrap();
+    assert_eq!(ask_to_delete(&mut raw, 1), ErrorCode::KafkaStorageError, "a restart would bring the record back");
+    until("it is not ready", LONG / 4, || (get(&pages, "/readyz").0 == 503).then_some(()));
+    until("it says so", LONG, || node.stderr().contains("cannot be written to").then_some(()));
+    std::fs::rename(&away, node.data()).unwrap();
+    until("it is ready", LONG, || (get(&pages, "/readyz").0 == 200).then_some(()));
+    delete_before(&mut raw, 1);
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use tokio::sync::watch;
 
 use crate::log::DataFolder;
-use crate::os::{DiskSpace, disk_space};
+use crate::os::{DiskSpace, disk_space, is_unwritable};
 use crate::types::limits;
 
 /// How the disk does.
@@ -16,6 +16,8 @@ pub enum DiskState {
     Good,
     /// It has less room, or fewer inodes, than records and the files beside them need.
     Full,
+    /// The data folder takes no files: it is read-only, not the node's own, or gone.
+    Unwritable,
     /// It failed to keep something that was written: the node trusts it again after a new start.
     Failing,
 }
@@ -57,6 +59,8 @@ impl Disk {
     pub(super) fn look(&self, folder: &DataFolder) -> DiskState {
         let state = if folder.is_failing() {
             DiskState::Failing
+        } else if is_unwritable(folder.path()) {
+            DiskState::Unwritable
         } else if has_room(folder.path(), self.state() == DiskState::Full) {
             DiskState::Good
         } else {

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::controller::ClusterImage;
-use crate::log::DataFolder;
+use crate::log::{DataFolder, FolderError};
 use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
 
 use super::connection::request_memory::RequestMemory;
@@ -149,10 +149,11 @@ impl Node {
         self.partitions.follow(&self.wanted(image))
     }
 
-    /// Notes where the logs begin and how far they are committed. What cannot be written now is tried again within seconds.
-    pub(super) async fn checkpoint_marks(self: &Arc<Node>) {
+    /// Notes where the logs begin and how far they are committed. What cannot be written now is tried again within seconds; returns
+    /// why not.
+    pub(super) async fn checkpoint_marks(self: &Arc<Node>) -> Option<FolderError> {
         let node = Arc::clone(self);
-        let _ = tokio::task::spawn_blocking(move || node.partitions.checkpoint_marks()).await;
+        tokio::task::spawn_blocking(move || node.partitions.checkpoint_marks()).await.ok()?.err()
     }
 
     /// This node's number.

@@ -5,9 +5,10 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, fcntl};
+use nix::fcntl::{AT_FDCWD, AtFlags, FcntlArg, fcntl};
 use nix::libc;
 use nix::sys::statvfs::{Statvfs, statvfs};
+use nix::unistd::{AccessFlags, faccessat};
 
 use super::PAGE_BYTES;
 
@@ -26,9 +27,8 @@ pub fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
 /// none. A crash amid that may leave the end of the old text behind the new one, so it is for files whose readers see such damage and do without them.
 pub fn even_if_full(put: fn(&Path, &[u8]) -> io::Result<()>, path: &Path, content: &[u8]) -> io::Result<()> {
     let Err(error) = put(path, content) else { return Ok(()) };
-    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
     let has_page = fs::metadata(path).is_ok_and(|file| 0 < file.len()) && content.len() <= PAGE_BYTES;
-    if !is_full || !has_page {
+    if !is_out_of_room(&error) || !has_page {
         return Err(error);
     }
     let mut file = OpenOptions::new().write(true).open(path)?;
@@ -46,6 +46,17 @@ fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
         file.sync_all()?;
     }
     fs::rename(&name, path)
+}
+
+/// Whether something was not written because the disk, or the user's share of it, is full.
+pub fn is_out_of_room(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether no file can be made in a folder: it is read-only, not ours, or gone. One of which the system does not say takes them.
+pub fn is_unwritable(folder: &Path) -> bool {
+    let asked = faccessat(AT_FDCWD, folder, AccessFlags::W_OK | AccessFlags::X_OK, AtFlags::AT_EACCESS);
+    matches!(asked, Err(Errno::EROFS | Errno::EACCES | Errno::ENOENT))
 }
 
 /// Whether a file was not opened because too many are open already. That says nothing of the file, nor of the disk.

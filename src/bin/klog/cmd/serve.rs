@@ -95,12 +95,16 @@ async fn tell_notices(notices: &Notices, talk: Talk) -> Infallible {
 
 /// Says on stderr when the disk takes no more records, and when it does again: clients only learn that they are refused.
 async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Talk) -> Infallible {
-    let data = data.display();
+    let (data, mut state) = (data.display(), DiskState::Good);
     while disk.changed().await.is_ok() {
-        let state = *disk.borrow_and_update();
+        let before = std::mem::replace(&mut state, *disk.borrow_and_update());
         talk.warn(match state {
             DiskState::Full => format!("the disk of {data} is full: records are refused, or left to other nodes, until there is room"),
             DiskState::Failing => format!("the disk of {data} failed: start the node again once it is well"),
+            DiskState::Unwritable => {
+                format!("{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can")
+            }
+            DiskState::Good if before == DiskState::Unwritable => format!("{data} can be written to again"),
             DiskState::Good => format!("the disk of {data} has room again"),
         });
     }

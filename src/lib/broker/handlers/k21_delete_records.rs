@@ -6,6 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::access::AclOperation;
+use crate::log::FolderError;
+use crate::os::is_out_of_room;
 use crate::types::Offset;
 use crate::wire::api::k21_delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, ResponsePartition, ResponseTopic,
@@ -36,15 +38,13 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
         });
         begun.push((topic.name, partitions.collect::<Vec<_>>()));
     }
-    if begun.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok()) {
-        // Else they would be back after a crash. A full disk is no reason to refuse: this is what makes room.
-        cx.node.checkpoint_marks().await;
-    }
+    let is_any = begun.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
+    let noted = if is_any { note(cx).await } else { Ok(()) };
     let mut response = DeleteRecordsResponse::default();
     for (name, begun) in begun {
         let mut partitions = Vec::with_capacity(begun.len());
         for (partition_index, deleted) in begun {
-            let everywhere = match deleted {
+            let everywhere = match deleted.and_then(|deleted| noted.map(|()| deleted)) {
                 Ok((partition, start)) => wait(&partition, start, deadline).await,
                 Err(code) => Err(code),
             };
@@ -54,6 +54,15 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
         response.topics.push(ResponseTopic { name, partitions });
     }
     response
+}
+
+/// Without a note the records would be back after a restart. A full disk is no reason to refuse: this is what makes room.
+async fn note(cx: &Context) -> Result<(), ErrorCode> {
+    match cx.node.checkpoint_marks().await {
+        Some(FolderError::Io { source, .. }) if is_out_of_room(&source) => Ok(()),
+        Some(_) => Err(ErrorCode::KafkaStorageError),
+        None => Ok(()),
+    }
 }
 
 /// Waits until the log begins at `start` or later on every replica.

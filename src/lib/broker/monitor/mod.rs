@@ -175,6 +175,7 @@ fn unready(node: &Node) -> Option<&'static str> {
     match image.broker(node.id()) {
         _ if !began => Some("the node has not joined its cluster yet"),
         _ if node.disk.state() == DiskState::Full => Some("the disk is full"),
+        _ if node.disk.state() == DiskState::Unwritable => Some("the data folder cannot be written to"),
         _ if node.disk.state() == DiskState::Failing => Some("the disk failed"),
         _ if node.quorum.is_cut_off() => Some("the node is cut off from the others"),
         Some(broker) if broker.is_active() => None,

@@ -120,7 +120,7 @@ async fn report(node: &Arc<Node>, life: BrokerLife, intent: Intent) -> Result<Be
     node.beat(Beat { life, applied: node.metadata.applied(), ready: true, intent }).await
 }
 
-/// What a node that runs on means to do. One whose disk is full, or fails, can neither lead nor follow, and while it is in an ISR no write with
+/// What a node that runs on means to do. One whose disk takes nothing, or fails, can neither lead nor follow, and while it is in an ISR no write with
 /// acks=all would end: it has others lead, if there are any, and stays out until there is room again, or until it was started anew.
 fn intent(node: &Node) -> Intent {
     let image = node.image();
