@@ -188,3 +188,19 @@ fn a_transaction_is_described_once_however_often_it_is_named() {
     init(&mut conn);
     assert_eq!(conn.call(0, &DescribeTransactionsRequest { transactional_ids: vec![ID.into(); 3] }).transaction_states.len(), 1);
 }
+
+/// Or any client could have markers written among a coordinator's records.
+#[test]
+fn internal_topics_are_not_added_to_a_transaction_by_name() {
+    let node = Node::start();
+    let mut conn = Raw::connect(node.address()).unwrap();
+    for name in ["__consumer_offsets", "__transaction_state"] {
+        let request = k24::AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: ID.into(),
+            v3_and_below_topics: vec![k24::RequestTopic { name: name.into(), partitions: vec![0] }],
+            ..Default::default()
+        };
+        let code = conn.call(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code;
+        assert_eq!(ErrorCode::from(code), ErrorCode::TopicAuthorizationFailed);
+    }
+}

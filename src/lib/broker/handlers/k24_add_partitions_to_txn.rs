@@ -4,7 +4,7 @@ use tokio::task::JoinSet;
 
 use crate::access::AclOperation;
 use crate::txn::{Ask, Protocol, Replied};
-use crate::types::{TopicPartition, limits};
+use crate::types::{TopicName, TopicPartition, limits};
 use crate::wire::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction, ResponseResultsByPartition,
     ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
@@ -52,7 +52,12 @@ pub async fn handle(cx: &Context, version: i16, request: AddPartitionsToTxnReque
 /// The answer to a client that may not write to all of that: nothing is added then.
 fn denied(cx: &Context, transaction: &RequestTransaction) -> Option<Vec<ErrorCode>> {
     let of_id = cx.may(AclOperation::Write, On::Transaction(&transaction.transactional_id));
-    let code = |topic: &RequestTopic| of_id.and_then(|()| cx.may(AclOperation::Write, On::Topic(&topic.name))).err();
+    let of_topic = |name: &str| match TopicName::new(name).is_ok_and(|name| name.is_internal()) {
+        // Their coordinators alone write there, whatever rules there are.
+        true => Err(ErrorCode::TopicAuthorizationFailed),
+        false => cx.may(AclOperation::Write, On::Topic(name)),
+    };
+    let code = |topic: &RequestTopic| of_id.and_then(|()| of_topic(&topic.name)).err();
     let codes: Vec<(Option<ErrorCode>, usize)> = transaction.topics.iter().map(|topic| (code(topic), topic.partitions.len())).collect();
     let each = || codes.iter().flat_map(|(code, count)| std::iter::repeat_n(code.unwrap_or(ErrorCode::OperationNotAttempted), *count));
     codes.iter().any(|(code, _)| code.is_some()).then(|| each().collect())
