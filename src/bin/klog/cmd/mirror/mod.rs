@@ -68,6 +68,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         settings: RefCell::default(),
         refused: RefCell::default(),
         active: RefCell::default(),
+        unknown_settings: RefCell::default(),
         talk,
     };
     if matches.get_flag("dry-run") {
@@ -130,6 +131,8 @@ struct Mirror {
     refused: RefCell<BTreeMap<Missing, Failure>>,
     /// Groups that have members in the target, each told once.
     active: RefCell<BTreeSet<String>>,
+    /// Settings of topics that the target does not have, being of another age than the source.
+    unknown_settings: RefCell<BTreeSet<String>>,
     talk: Talk,
 }
 

@@ -1,5 +1,7 @@
 //! The target's topics: made, grown and set as the source's are. Must never know a record.
 
+use std::collections::BTreeMap;
+
 use anyhow::Context;
 use klog::client::{AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, NewTopic, PartitionInfo, TopicInfo};
 use klog::types::{Offset, TopicName, TopicPartition};
@@ -10,6 +12,8 @@ use crate::cmd::topic::copy::{like, own_settings};
 
 /// How many topics are looked at each time for settings that were changed: each is asked for alone.
 const SETTINGS_AT_ONCE: usize = 20;
+/// What brokers say before the name of a setting that they do not have.
+const UNKNOWN_SETTING: &str = "Unknown topic config name: ";
 
 impl Mirror {
     /// Gives the topics that the target has then. One that it does not take is told, and the others are mirrored.
@@ -44,12 +48,11 @@ impl Mirror {
         let admin = self.to.client.admin();
         let Some(there) = there else {
             // How many replicas there can be is the target's affair.
-            let new = [NewTopic { replicas: self.replicas, ..like }];
-            let create = |validate_only| -> anyhow::Result<()> {
-                for (_, outcome) in self.to.wait(admin.create_topics(&new, validate_only))? {
-                    outcome?;
-                }
-                Ok(())
+            let create = |validate_only| {
+                self.with_known(&like.configs, |configs| {
+                    let new = [NewTopic { replicas: self.replicas, configs, ..like.clone() }];
+                    self.to.wait(admin.create_topics(&new, validate_only))?.into_iter().try_for_each(|(_, outcome)| outcome.map(drop))
+                })
             };
             // A topic that we may not see looks like one that is gone, but cannot be made: what is noted of it stays true.
             create(true)?;
@@ -59,7 +62,7 @@ impl Mirror {
             self.commit(&topic.partitions.iter().map(|partition| (tp(partition), (Offset::ZERO, Trail::default()))).collect())?;
             match create(false) {
                 // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
-                Err(error) if error.downcast_ref().and_then(ClientError::code) == Some(ErrorCode::TopicAlreadyExists) => {}
+                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
                 made => made?,
             }
             self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
@@ -69,20 +72,46 @@ impl Mirror {
             self.to.wait(admin.create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false))?;
             self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
         }
-        self.change(&topic.name, &Settings::new(), &like.configs)
+        if like.configs.is_empty() {
+            return Ok(());
+        }
+        // Nothing is set again that is so already: brokers before 2.3 cannot change single settings. Where the target does not say, all are set.
+        let mut before = own_settings(&self.to, &topic.name).unwrap_or_default();
+        before.retain(|name, _| like.configs.contains_key(name));
+        self.change(&topic.name, &before, &like.configs)
     }
 
     /// Does in the target what was done in the source. What the target alone has stays: somebody may have meant it.
     fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> anyhow::Result<()> {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
-        let set = set.map(|(name, value)| AlterConfig { name: name.clone(), op: AlterOp::Set(value.clone()) });
-        let unset = before.keys().filter(|name| !now.contains_key(*name));
-        let unset = unset.map(|name| AlterConfig { name: name.clone(), op: AlterOp::Delete });
-        let changes: Vec<AlterConfig> = set.chain(unset).collect();
-        if !changes.is_empty() {
-            self.to.wait(self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false))?;
+        let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
+        let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
+        let done = self.with_known(&set.chain(unset).collect(), |changes| {
+            let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
+            if changes.is_empty() {
+                return Ok(());
+            }
+            self.to.wait(self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false))
+        });
+        Ok(done?)
+    }
+
+    /// Does `work` with those of the settings that the target knows. It names one that it does not at a time, and only in words.
+    fn with_known<T: Clone>(
+        &self,
+        settings: &BTreeMap<String, T>,
+        work: impl Fn(BTreeMap<String, T>) -> Result<(), ClientError>,
+    ) -> Result<(), ClientError> {
+        loop {
+            let mut known = settings.clone();
+            known.retain(|name, _| !self.unknown_settings.borrow().contains(name));
+            let Err(error) = work(known.clone()) else { return Ok(()) };
+            let words = error.to_string();
+            let named = words.split_once(UNKNOWN_SETTING).and_then(|(_, rest)| rest.split_whitespace().next());
+            let Some(name) = named.filter(|name| known.contains_key(*name)) else { return Err(error) };
+            self.talk.warn(format!("the target has no setting {name}: topics are mirrored without it"));
+            self.unknown_settings.borrow_mut().insert(name.to_owned());
         }
-        Ok(())
     }
 
     /// Takes over what was set, and taken back, since topics were looked at last.
