@@ -14,6 +14,7 @@ mod cli_log;
 mod cli_lost;
 mod cli_member;
 mod cli_mirror;
+mod cli_old;
 mod cli_pages;
 mod cli_produce;
 mod cli_records;

@@ -163,6 +163,9 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::Unsupported { feature, .. } if feature == CONSUMER_PROTOCOL => {
             failed("unsupported").hint("--protocol classic joins a group that every broker knows")
         }
+        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => {
+            failed("unsupported").hint("klog topic create -p N --replicas N says both; so does klog mirror --replicas N")
+        }
         ClientError::Unsupported { .. } => failed("unsupported"),
         ClientError::Malformed { .. } => failed("malformed_answer"),
         ClientError::CorruptRecords { .. } => failed("corrupt_records"),
@@ -226,6 +229,10 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
     const HINTS: &[(ErrorCode, &str)] = &[
         (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),
         (ErrorCode::RecordListTooLarge, "the topic's segment.bytes is the limit: klog topic config"),
+        (
+            ErrorCode::UnsupportedForMessageFormat,
+            "the topic keeps records as Kafka did before 0.11: -X enable.idempotence=false writes there",
+        ),
         (ErrorCode::TopicAlreadyExists, "--if-not-exists makes that a success"),
         (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
         (ErrorCode::NonEmptyGroup, "its members have to stop first: where klog group describe shows them, klog group kick puts them out"),

@@ -251,10 +251,17 @@ impl Connection {
     /// The newest version that both sides have, at most `cap`.
     pub fn version<R: Request>(&self, cap: i16) -> Result<i16, ClientError> {
         let (ours_min, ours_max) = R::KEY.versions();
-        let missing = || ClientError::Unsupported { address: self.address.to_string(), feature: R::KEY.name().to_owned() };
-        let (min, max) = self.offer.ranges.get(&R::KEY).copied().ok_or_else(missing)?;
-        let version = max.min(ours_max).min(cap).min(newest_used(R::KEY));
-        if version < min || version < ours_min { Err(missing()) } else { Ok(version) }
+        let name = R::KEY.name();
+        let (min, max) = self.offer.ranges.get(&R::KEY).copied().ok_or_else(|| self.lacks(name.to_owned()))?;
+        let ours_max = ours_max.min(cap).min(newest_used(R::KEY));
+        match max.min(ours_max) {
+            version if min <= version && ours_min <= version => Ok(version),
+            _ => Err(self.lacks(format!("{name} in a version from {ours_min} to {ours_max}, only from {min} to {max}"))),
+        }
+    }
+
+    fn lacks(&self, feature: String) -> ClientError {
+        ClientError::Unsupported { address: self.address.to_string(), feature }
     }
 
     /// Sends a request in the newest common version and waits for its answer.
@@ -267,6 +274,9 @@ impl Connection {
     /// request's [`Records::Elsewhere`](crate::wire::codec::Records), by their number.
     pub async fn submit<R: Request>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<Pending<R>, ClientError> {
         let version = self.version::<R>(cap)?;
+        if let Some((_, feature)) = super::needs::needs(request).filter(|(first, _)| version < *first) {
+            return Err(self.lacks(feature.to_owned()));
+        }
         self.submit_version(version, request, slots).await
     }
 

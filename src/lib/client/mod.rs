@@ -20,6 +20,7 @@ mod fake;
 mod internal;
 mod login;
 mod metadata;
+mod needs;
 pub mod peer;
 mod producer;
 pub(crate) mod security;
@@ -46,6 +47,7 @@ pub use consumer::{BatchFacts, CONSUMER_PROTOCOL, CommittedEach, Consumer, Consu
 pub use error::{ClientError, ConfigError, Tried};
 pub use internal::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
+pub use needs::TOPIC_DEFAULTS;
 pub use producer::{Deliveries, NO_TIME, NewRecord, Partitioner, Producer, PushError, Setback, Stored, TopicWriter};
 pub use security::SecurityConfig;
 

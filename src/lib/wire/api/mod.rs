@@ -70,7 +70,7 @@ pub mod k30002_forward;
 pub mod k30003_faults;
 
 /// A request, and which answer it gets.
-pub trait Request: Wire + Default {
+pub trait Request: Wire + Default + 'static {
     /// Its key.
     const KEY: ApiKey;
     /// Its answer.

@@ -1,0 +1,81 @@
+//! Verbs at brokers of years ago, which a node plays: it offers old versions alone, or tells settings that are gone.
+
+use klog::wire::api::ApiKey;
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult};
+
+use crate::between::Watched;
+use crate::cli_records::{check, ok};
+use crate::raw::Raw;
+use crate::support::{LONG, Node};
+
+/// A node with a topic `t`, whose way offers a request up to that version, or not at all.
+fn offering(api: ApiKey, version_max: Option<i16>) -> Watched {
+    let way = Watched::start();
+    ok(&way.node, &["produce", "t"], b"1\n");
+    let mut offer = Raw::connect(way.node.address())
+        .unwrap()
+        .call(3, &ApiVersionsRequest { client_software_name: "a".to_owned(), client_software_version: "1".to_owned() });
+    offer.api_keys.retain_mut(|key| key.api_key != api.number() || version_max.inspect(|max| key.max_version = *max).is_some());
+    way.answers::<ApiVersionsRequest>(offer);
+    way
+}
+
+/// Exit code and stderr.
+fn run(words: &str) -> (Option<i32>, String) {
+    let did = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(words.split(' ')).timeout(LONG / 2).output().unwrap();
+    (did.status.code(), String::from_utf8_lossy(&did.stderr).into_owned())
+}
+
+#[test]
+fn what_a_version_cannot_say_is_not_left_unsaid() {
+    let mut wrong = Vec::new();
+    for (api, version_max, words, told) in [
+        (ApiKey::ElectLeaders, 0, "cluster elect --unclean t:0 -y", "does not support unclean elections"),
+        (ApiKey::JoinGroup, 4, "consume t -g g --instance-id i -c 1", "does not support static members"),
+        (ApiKey::CreateTopics, 3, "topic create u", "--replicas"),
+        (ApiKey::Metadata, 3, "topic describe typo", "without making it"),
+        (ApiKey::DescribeConfigs, 0, "topic config get t", "DescribeConfigs in a version from 1"),
+    ] {
+        let way = offering(api, Some(version_max));
+        let (code, said) = run(&format!("-b {} {words}", way.address));
+        if code != Some(1) || !said.contains(told) {
+            wrong.push((words, code, said));
+        }
+    }
+    assert_eq!(wrong, []);
+    let way = offering(ApiKey::CreateTopics, Some(3));
+    assert_eq!(run(&format!("-b {} topic create u -p 1 --replicas 1", way.address)).0, Some(0));
+}
+
+#[test]
+fn a_mirror_leaves_out_settings_that_the_target_does_not_know() {
+    let (from, to) = (Watched::start(), Node::start());
+    let own = |(name, value): (&str, &str)| ResponseConfig {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        config_source: 1,
+        ..ResponseConfig::default()
+    };
+    let configs = [("message.format.version", "2.8"), ("message.timestamp.difference.max.ms", "1"), ("retention.ms", "-1")].map(own).into();
+    let results = vec![ResponseResult { configs, ..ResponseResult::default() }];
+    from.answers::<DescribeConfigsRequest>(DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() });
+    // The topic is made by the first run, and found by the second.
+    for line in ["1\n", "2\n"] {
+        ok(&from.node, &["produce", "t"], line.as_bytes());
+        let (code, said) = run(&format!("mirror {} {}", from.address, to.address()));
+        assert!(code == Some(0) && said.matches("message.format.version").count() == 1, "{said}");
+    }
+    check(&to, &["consume", "t", "-e"], "1\n2\n");
+    assert!(String::from_utf8(ok(&to, &["topic", "config", "get", "t", "retention.ms"], b"")).unwrap().contains("-1"));
+}
+
+#[test]
+fn a_mirror_changes_no_settings_that_are_as_they_should_be() {
+    let (from, to) = (Node::start(), offering(ApiKey::IncrementalAlterConfigs, None));
+    ok(&from, &["topic", "create", "u", "-c", "retention.ms=-1"], b"");
+    for _ in 0..2 {
+        let (code, said) = run(&format!("mirror {} {}", from.address(), to.address));
+        assert_eq!(code, Some(0), "{said}");
+    }
+}
