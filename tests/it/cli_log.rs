@@ -10,6 +10,9 @@ use nix::libc;
 use crate::cli_records::{check, lines, ok, unread};
 use crate::support::Node;
 
+/// A record as Kafka 0.10 wrote it: offset, length, CRC-32, magic 1, attributes, time, no key, a value.
+pub const OLD_MESSAGE: &[u8] = b"\0\0\0\0\0\0\0\0\0\0\0\x19\x16\x86\xe8\xdb\x01\0\0\0\x01\x8b\xcf\xe5\x68\0\xff\xff\xff\xff\0\0\0\x03old";
+
 fn log(arguments: &[&str]) -> Output {
     assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).arg("log").args(arguments).output().unwrap()
 }
@@ -155,20 +158,18 @@ fn what_is_no_log_is_told() {
 
 #[test]
 fn whole_records_of_an_old_format_are_not_taken_for_damage() {
-    // Offset, length, CRC-32, magic 1, attributes, time, no key, a value.
-    const MESSAGE: &[u8] = b"\0\0\0\0\0\0\0\0\0\0\0\x19\x16\x86\xe8\xdb\x01\0\0\0\x01\x8b\xcf\xe5\x68\0\xff\xff\xff\xff\0\0\0\x03old";
     let folder = tempfile::tempdir().unwrap();
     let partition = folder.path().join("old-0");
     fs::create_dir(&partition).unwrap();
     let segment = partition.join("00000000000000000000.log");
-    fs::write(&segment, MESSAGE).unwrap();
+    fs::write(&segment, OLD_MESSAGE).unwrap();
     for words in [&["verify"][..], &["repair", "-y"]] {
         let did = log(&[words, &[partition.to_str().unwrap()]].concat());
         let said = String::from_utf8_lossy(&did.stderr);
         assert!(!did.status.success() && said.contains("before 0.11") && !said.contains("klog log repair"), "{words:?}: {said}");
     }
-    assert_eq!(fs::read(&segment).unwrap(), MESSAGE);
+    assert_eq!(fs::read(&segment).unwrap(), OLD_MESSAGE);
     // Bytes that only look like that are damage.
-    fs::write(&segment, [&MESSAGE[..MESSAGE.len() - 1], b"x"].concat()).unwrap();
+    fs::write(&segment, [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat()).unwrap();
     shown(&["repair", "-y", partition.to_str().unwrap()]);
 }

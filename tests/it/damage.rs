@@ -393,3 +393,11 @@ fn a_wrong_epoch_sends_no_reader_back() {
     write_at(&data.file(0, "log"), 2 * 300_073 + 13, &[0xff]);
     keys_are(&data.start(&[]), "0", "123456789");
 }
+
+#[test]
+fn a_start_does_not_cut_off_records_of_an_old_format() {
+    let data = Data::after(|node| drop(ok(node, &["topic", "create", "t"], b"")));
+    fs::write(data.file(0, "log"), crate::cli_log::OLD_MESSAGE).unwrap();
+    data.fails("serve --listen 127.0.0.1:0 --data", "before 0.11");
+    assert_eq!(fs::read(data.file(0, "log")).unwrap(), crate::cli_log::OLD_MESSAGE);
+}

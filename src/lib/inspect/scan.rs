@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::types::limits;
-use crate::wire::records::{BatchHeader, BatchView, Record, RecordError};
+use crate::wire::records::{BatchHeader, BatchView, Record, RecordError, is_old_message};
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -90,7 +90,7 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
                 position += len;
             }
             Err(why) => {
-                if is_old_message(&mut bytes, position)? {
+                if is_old_message(position, |at, into| bytes.file.read_at(into, at))? {
                     let name = path.file_name().unwrap_or_default().to_string_lossy();
                     let text =
                         format!("{name} has whole records at byte {position} as Kafka wrote them before 0.11, which klog cannot read");
@@ -185,18 +185,6 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
     let whole = bytes.at(position, len)?;
     let checked = BatchView::first(whole).and_then(|view| view.check_crc().map(|()| view));
     Ok(checked.map_err(|error| error.to_string()))
-}
-
-/// Whether a message of magic 0 or 1 begins there whose checksum is right: offset, length, CRC-32, and from the magic on what that is over.
-fn is_old_message(bytes: &mut Bytes, position: u64) -> io::Result<bool> {
-    let Some(&[.., l0, l1, l2, l3, c0, c1, c2, c3, 0 | 1]) = bytes.at(position, MAGIC_AT + 1)?.first_chunk::<{ MAGIC_AT + 1 }>() else {
-        return Ok(false);
-    };
-    let (length, crc) = (u32::from_be_bytes([l0, l1, l2, l3]) as usize, u32::from_be_bytes([c0, c1, c2, c3]));
-    let Some(checked_len) = length.checked_sub(size_of_val(&crc)).filter(|len| (1..=limits::UNCOMPRESSED_BYTES_MAX).contains(len)) else {
-        return Ok(false);
-    };
-    Ok(crc_fast::crc32_iso_hdlc(bytes.at(position + MAGIC_AT as u64, checked_len)?) == crc)
 }
 
 /// Where the first whole batch behind `position` begins.

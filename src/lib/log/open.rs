@@ -31,7 +31,7 @@ use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
 use crate::os::{LogFile, even_if_full, remove_tree, write_file};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
-use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError};
+use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, is_old_message};
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
 
@@ -186,6 +186,7 @@ impl Log {
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
             if let Some(from) = from {
                 let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from).map_err(io_at(&*self.folder))?;
+                torn_at.map_or(Ok(()), |position| self.open_refuse_old_format(i, position))?;
                 if let Some(position) = torn_at.filter(|_| self.end < opened.irreplaceable_to) {
                     self.open_refuse_damage(i, position, listing)?;
                 }
@@ -207,6 +208,16 @@ impl Log {
             i += 1;
         }
         unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))
+    }
+
+    /// Fails where what is no batch at `position` of the `i`th segment is whole all the same: Apache Kafka reads it.
+    fn open_refuse_old_format(&self, i: usize, position: u64) -> Result<(), LogError> {
+        let Some(segment) = self.segments.get(i) else { return Ok(()) };
+        let path = Kind::Log.path(&self.folder, segment.base);
+        match is_old_message(position, |at, into| segment.file(&self.folder)?.read_some_at(at, into)).map_err(io_at(&path))? {
+            true => Err(LogError::Malformed { path, what: "it has records as Kafka wrote them before 0.11, which klog cannot serve" }),
+            false => Ok(()),
+        }
     }
 
     /// Fails where whole batches would go with the bytes from `position` on in the `i`th segment, which was read up to there.

@@ -25,6 +25,7 @@ mod builder;
 mod compression;
 mod control;
 mod header;
+mod old;
 mod record;
 mod skim;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub use builder::{BatchBuilder, BatchFull, BatchOptions, ProducerStamp};
 pub use compression::{Compression, compress, decompress};
 pub use control::{ControlType, control_batch};
 pub use header::{Attributes, BatchHeader, BatchMut, HEADER_LEN, PREFIX_LEN, TimestampType};
+pub use old::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter};
 pub use skim::Skimmed;
 
