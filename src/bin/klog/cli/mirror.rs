@@ -8,7 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Copy topics, settings, records and the positions of groups to another cluster",
     more: "Partitions, keys, values, headers and timestamps stay as they are; offsets may differ, and what groups committed is \
            translated. A group that is further in the target stays there. What a topic was set in the source is set in the target, too, \
-           and with --follow also what is changed or taken back later; settings that the target alone has stay. A run \
+           and with --follow also what is changed or taken back later; settings that the target alone has stay, and those that \
+           it does not know are left out with a warning. A run \
            goes on where the last one to this target ended: its positions are those of a group in the source. A topic that the target \
            does not have any more, or that was made again there, is mirrored from its start. With --follow, one that is deleted in the source \
            stays in the target, and a source that is away is waited for. Records that the source deletes before they are mirrored are \
