@@ -169,6 +169,14 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
         assert!(!did.status.success() && said.contains("before 0.11") && !said.contains("klog log repair"), "{words:?}: {said}");
     }
     assert_eq!(fs::read(&segment).unwrap(), OLD_MESSAGE);
+    // What comes behind it is looked at all the same.
+    let later = folder.path().join("young-0");
+    fs::create_dir(&later).unwrap();
+    fs::write(later.join("00000000000000000000.log"), b"no batch").unwrap();
+    for verb in ["verify", "dump"] {
+        let said = String::from_utf8(log(&[verb, folder.path().to_str().unwrap()]).stderr).unwrap();
+        assert!(said.contains("before 0.11") && said.contains("young-0"), "{verb}: {said}");
+    }
     // Bytes that only look like that are damage.
     fs::write(&segment, [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat()).unwrap();
     shown(&["repair", "-y", partition.to_str().unwrap()]);

@@ -42,7 +42,7 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for partition in &partitions {
         for segment in &partition.segments {
             let mut outcome: anyhow::Result<()> = Ok(());
-            inspect::scan(&segment.path, |piece| {
+            let scanned = inspect::scan(&segment.path, |piece| {
                 line.clear();
                 outcome = match piece {
                     Piece::Batch(batch) => match &shown {
@@ -63,9 +63,12 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                     outcome = out.write_all(&line).map_err(anyhow::Error::from);
                 }
                 if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })
-            .with_context(|| segment.path.display().to_string())?;
+            });
             outcome?;
+            if let Err(error) = scanned {
+                failed = true;
+                talk.warn(format!("{}: {error}", segment.path.display()));
+            }
         }
     }
     out.flush()?;
@@ -178,8 +181,15 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut progress = talk.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
     for (done, partition) in (1..).zip(&partitions) {
-        let verified = inspect::verify(partition).with_context(|| partition.folder.display().to_string())?;
+        let verified = inspect::verify(partition).with_context(|| partition.folder.display().to_string());
         progress.set(done);
+        let verified = match verified {
+            Ok(verified) => verified,
+            Err(error) => {
+                report.fail(json!({ "topic": partition.topic, "partition": partition.number }), error);
+                continue;
+            }
+        };
         for problem in &verified.problems {
             let at = problem.position.map_or(String::new(), |position| format!("byte {position}: "));
             if !talk.json {
