@@ -228,12 +228,15 @@ fn the_operator_is_told_once_why_clients_are_sent_away() {
     let (plain, secure) = (Node::start(), Node::start_with(&["--set", &tls]));
     let logins = ["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"];
     let guarded = Node::open_with(&folder.path().join("data"), &logins, ("KLOG_NEW_PASSWORD", "a"));
-    // A length, a key, a version, a number, and no name.
-    let request = |key: u8, version: u8| [0, 0, 0, 10, 0, key, 0, version, 0, 0, 0, 1, 255, 255];
+    // A length, a key, a version, a number, no name, and no tags.
+    let request = |key: u8, version: u8| [0, 0, 0, 11, 0, key, 0, version, 0, 0, 0, 1, 255, 255, 0];
     let hello = [22, 3, 1, 0, 4, 9, 0, 0, 0];
     for (node, sent, told) in [
         (&plain, &request(1, 3)[..], "it asks in version 3 of Fetch, and klog begins at 4"),
         (&plain, &request(0, 2), "it asks in version 2 of Produce, and klog begins at 3"),
+        (&plain, &request(3, 99), "it asks in a version of Metadata after 13"),
+        (&plain, &request(78, 1), "it asks for something that klog does not serve"),
+        (&plain, &request(3, 1), "its request for Metadata cannot be read"),
         (&plain, &hello, "it speaks TLS"),
         (&plain, b"GET / HTTP/1.1", "socket.request.max.bytes"),
         (&secure, &request(18, 0), "it speaks no TLS"),

@@ -116,16 +116,16 @@ macro_rules! served {
         }
     };
     (@in_turn $module:ident, $cx:ident, $request:ident, $out:ident, $turn:ident) => {{
-        let (place, request) = $request.decode()?;
+        let (place, request) = $request.decode($cx)?;
         place.take($cx, $module::begin($cx, place.version, request, $turn), $out)
     }};
     (@in_place $module:ident, $cx:ident, $request:ident, $out:ident) => {{
-        let (place, request) = $request.decode()?;
+        let (place, request) = $request.decode($cx)?;
         place.take($cx, $module::begin($cx, place.version, request), $out)
     }};
     (@awaited $module:ident, $cx:ident, $request:ident, $out:ident) => {{
         let cx = $cx.clone();
-        let (place, request) = $request.decode()?;
+        let (place, request) = $request.decode($cx)?;
         Ok(Begun::InWork(Box::pin(async move {
             let response = $module::handle(&cx, place.version, request).await;
             let mut answers = Answers::default();
@@ -284,8 +284,9 @@ struct Decoding {
 
 impl Decoding {
     /// Reads the body. Bytes after it are ignored, a body cut short closes the connection (protocol §4.6.1).
-    fn decode<R: Wire>(mut self) -> Result<(Place, R), Close> {
-        let request = R::get(self.api.version(self.place.version), &mut self.body).map_err(|_| Close)?;
+    fn decode<R: Wire>(mut self, cx: &Context) -> Result<(Place, R), Close> {
+        let request =
+            R::get(self.api.version(self.place.version), &mut self.body).map_err(|_| send_away(cx, Unwelcome::Malformed(self.api)))?;
         Ok((self.place, request))
     }
 }
@@ -329,12 +330,12 @@ fn begin_free(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut
     if *cx.client_id != *client_id {
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }
-    let api = ApiKey::try_from(key).map_err(|_| Close)?;
+    let api = ApiKey::try_from(key).map_err(|_| send_away(cx, Unwelcome::Unserved))?;
     if cx.inside && inside::serves(api) {
         api.checked_version(version).map_err(|_| Close)?;
         return inside::begin(cx, Decoding { api, place: Place { api, version, correlation_id, request_bytes }, body }, out);
     }
-    let served = SERVED.iter().find(|served| served.api_key == key).ok_or(Close)?;
+    let served = SERVED.iter().find(|served| served.api_key == key).ok_or_else(|| send_away(cx, Unwelcome::Unserved))?;
     let known = api.checked_version(version).is_ok() && served.min_version <= version && version <= served.max_version;
     match (known, api) {
         // What this node knows may be over, and a client that is connected to no other node would ask it for ever.
@@ -352,12 +353,20 @@ fn begin_free(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut
         (false, _) => {
             // Produce tells a first version that it refuses (P1).
             let min = served.min_version.max(api.versions().0);
-            if (0..min).contains(&version) {
-                cx.node.partitions.notices().sent_away(Unwelcome::TooOld { api, version, min });
-            }
-            Err(Close)
+            let why = match version {
+                ..0 => Unwelcome::Malformed(api),
+                _ if version < min => Unwelcome::TooOld { api, version, min },
+                _ => Unwelcome::TooNew { api, max: served.max_version },
+            };
+            Err(send_away(cx, why))
         }
     }
+}
+
+/// Ends a connection, and has the operator told why.
+pub(super) fn send_away(cx: &Context, why: Unwelcome) -> Close {
+    cx.node.partitions.notices().sent_away(why);
+    Close
 }
 
 /// Begins to serve a request that was found good before, whoever the controller is.

@@ -41,6 +41,12 @@ pub(super) enum Notice {
 pub(super) enum Unwelcome {
     #[error("it asks in version {version} of {}, and klog begins at {min}, as Apache Kafka 4 does: it needs a newer library", api.name())]
     TooOld { api: ApiKey, version: i16, min: i16 },
+    #[error("it asks in a version of {} after {max}, which klog did not offer: it must go by the answer to ApiVersions", api.name())]
+    TooNew { api: ApiKey, max: i16 },
+    #[error("it asks for something that klog does not serve and did not offer, such as share groups or delegation tokens")]
+    Unserved,
+    #[error("its request for {} cannot be read", .0.name())]
+    Malformed(ApiKey),
     #[error("it speaks TLS, and this node does not (ssl.keystore.location)")]
     Tls,
     #[error("it speaks no TLS, and needs security.protocol=SSL or SASL_SSL")]

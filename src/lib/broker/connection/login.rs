@@ -20,7 +20,7 @@ use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
 use super::super::context::Context;
-use super::super::dispatch::{self, Begun, Close};
+use super::super::dispatch::{self, Begun, Close, send_away};
 use super::super::node::Node;
 use super::super::notices::Unwelcome;
 use super::super::server::StartError;
@@ -136,13 +136,8 @@ impl Visitor<'_> {
                 if failed { Err(Close) } else { Ok(user) }
             }
             // Whoever has not logged in gets nothing, and no reason: so does Kafka.
-            (_, _) => Err(self.send_away(Unwelcome::NoLogin)),
+            (_, _) => Err(send_away(&self.cx, Unwelcome::NoLogin)),
         }
-    }
-
-    fn send_away(&self, why: Unwelcome) -> Close {
-        self.cx.node.partitions.notices().sent_away(why);
-        Close
     }
 
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
@@ -192,7 +187,7 @@ impl Visitor<'_> {
         let length = u32::from_be_bytes(prefix) as usize;
         if limits::LOGIN_BYTES_MAX < length {
             let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
-            return Err(self.send_away(if is_request { Unwelcome::NoLogin } else { overlong(prefix) }));
+            return Err(send_away(&self.cx, if is_request { Unwelcome::NoLogin } else { overlong(prefix) }));
         }
         Ok(self.read(length).await?)
     }

@@ -25,24 +25,24 @@ pub fn serves(api: ApiKey) -> bool {
 pub fn begin(cx: &Arc<Context>, request: Decoding, out: &mut Answers) -> Result<Begun, Close> {
     match request.api {
         ApiKey::Faults => {
-            let (place, faults) = request.decode::<FaultsRequest>()?;
+            let (place, faults) = request.decode::<FaultsRequest>(cx)?;
             cx.node.peers.faults().set(&faults);
             place.put(&Answer::from(FaultsResponse {}), out);
             Ok(Begun::Done)
         }
         ApiKey::Raft => {
-            let (_, request) = request.decode::<RaftRequest>()?;
+            let (_, request) = request.decode::<RaftRequest>(cx)?;
             receive(cx, request)?;
             Ok(Begun::Done)
         }
         ApiKey::Control => {
             let peer = cx.peer.ok_or(Close)?;
-            let (place, request) = request.decode::<ControlRequest>()?;
+            let (place, request) = request.decode::<ControlRequest>(cx)?;
             let cx = cx.clone();
             Ok(later(place, async move { answer_control(&cx.node, peer, request).await.ok_or(Close) }))
         }
         ApiKey::Forward => {
-            let (place, request) = request.decode::<ForwardRequest>()?;
+            let (place, request) = request.decode::<ForwardRequest>(cx)?;
             let cx = cx.clone();
             Ok(later(place, async move { Ok(forward::answer(&cx, request).await) }))
         }
