@@ -43,8 +43,8 @@ pub struct GroupListing {
     pub protocol_type: String,
     /// Kafka's name of its state, where the broker says it.
     pub state: Option<String>,
-    /// `Classic` or `Consumer`, where the broker says it.
-    pub kind: Option<String>,
+    /// Its type.
+    pub kind: GroupKind,
 }
 
 /// A group and its members.
@@ -62,7 +62,7 @@ pub struct GroupInfo {
     pub kind: GroupKind,
     /// Who coordinates it.
     pub coordinator: BrokerId,
-    /// The members in order of id; those of [`GroupKind::Other`] are not known.
+    /// The members in order of id; those of [`GroupKind::Share`] and [`GroupKind::Other`] are not known.
     pub members: Vec<GroupMember>,
 }
 
@@ -74,27 +74,45 @@ impl GroupInfo {
 
     /// How many members it has; `None` where it has some that are not known.
     pub fn members_count(&self) -> Option<usize> {
-        (!matches!(self.kind, GroupKind::Other(_)) || self.state == "Empty").then_some(self.members.len())
+        (self.kind.is_described() || self.state == "Empty").then_some(self.members.len())
     }
 }
 
 /// The type of a group, in Kafka's words.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupKind {
     /// Its members join and sync.
     Classic,
     /// Its coordinator assigns partitions (KIP-848).
     Consumer,
-    /// One of which no more is known than the list of groups says: `share` (KIP-932), `streams` (KIP-1071).
+    /// It keeps its positions elsewhere (KIP-932): to whoever asks for them, it has committed nothing.
+    Share,
+    /// Any other, such as `streams` (KIP-1071).
     Other(String),
 }
 
 impl GroupKind {
+    /// Of ListGroups' `group_type`. Brokers that say none have classic groups alone.
+    fn named(group_type: &str) -> GroupKind {
+        match group_type.to_lowercase().as_str() {
+            "" | "classic" => GroupKind::Classic,
+            "consumer" => GroupKind::Consumer,
+            "share" => GroupKind::Share,
+            other => GroupKind::Other(other.to_owned()),
+        }
+    }
+
+    /// Whether more is known of such a group than the list of groups says.
+    fn is_described(&self) -> bool {
+        matches!(self, GroupKind::Classic | GroupKind::Consumer)
+    }
+
     /// Its name, in lower case.
     pub fn as_str(&self) -> &str {
         match self {
             GroupKind::Classic => "classic",
             GroupKind::Consumer => "consumer",
+            GroupKind::Share => "share",
             GroupKind::Other(name) => name,
         }
     }
@@ -287,12 +305,11 @@ impl Admin {
                 }
                 Err(_) => continue,
             };
-            let said = |text: String| Some(text).filter(|text| !text.is_empty());
             groups.extend(found.into_iter().map(|group| GroupListing {
                 group: group.group_id,
                 protocol_type: group.protocol_type,
-                state: said(group.group_state),
-                kind: said(group.group_type),
+                state: Some(group.group_state).filter(|state| !state.is_empty()),
+                kind: GroupKind::named(&group.group_type),
             }));
         }
         groups.sort();
@@ -378,13 +395,13 @@ impl Admin {
         let listed = self.client.call(coordinator, &ListGroupsRequest::default()).await.ok()?;
         let listed = listed.groups.into_iter().find(|listed| listed.group_id == group)?;
         // One of the known types was made just now.
-        let kind = Some(listed.group_type.to_lowercase()).filter(|kind| !matches!(kind.as_str(), "" | "classic" | "consumer"))?;
+        let kind = Some(GroupKind::named(&listed.group_type)).filter(|kind| !kind.is_described())?;
         Some(GroupInfo {
             group: listed.group_id,
             state: listed.group_state,
             protocol_type: listed.protocol_type,
             protocol: String::new(),
-            kind: GroupKind::Other(kind),
+            kind,
             coordinator,
             members: Vec::new(),
         })

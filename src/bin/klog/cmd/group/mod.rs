@@ -9,7 +9,7 @@ pub mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, GroupListing, Isolation};
+use klog::client::{ClientError, CommittedOffset, GroupKind, GroupListing, Isolation};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 use crate::cmd::place::Ends;
@@ -25,10 +25,7 @@ pub fn unknown(group: &str) -> Failure {
     Failure::failed("unknown_group", format!("there is no group '{group}'")).hint("klog group list shows what there is")
 }
 
-/// The type of groups that keep their positions elsewhere (KIP-932): to whoever asks for them, they have committed nothing.
-pub const SHARE: &str = "share";
-
-/// A group of that type was named.
+/// A share group was named.
 pub fn share_group(group: &str) -> Failure {
     let message = format!("group '{group}' is a share group, whose positions klog can neither read nor move");
     Failure::failed("group_type", message).hint("Kafka's kafka-share-groups.sh can")
@@ -40,7 +37,7 @@ fn positions(session: &Session, group: &str) -> anyhow::Result<BTreeMap<TopicPar
     let committed = session.wait(admin.group_offsets(group, None))?;
     let is_share = || {
         let described = session.wait(admin.describe_groups(&[group.to_owned()]));
-        described.into_iter().flatten().any(|(_, info)| info.is_ok_and(|info| info.kind.as_str() == SHARE))
+        described.into_iter().flatten().any(|(_, info)| info.is_ok_and(|info| info.kind == GroupKind::Share))
     };
     if committed.is_empty() && is_share() { Err(share_group(group).into()) } else { Ok(committed) }
 }

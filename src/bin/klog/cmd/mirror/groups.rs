@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupListing};
+use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind};
 use klog::types::{Offset, TopicPartition};
 
 use super::{GROUP, Mirror, Missing, Settled, is_gone};
-use crate::cmd::group::{SHARE, share_group};
+use crate::cmd::group::share_group;
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
 
@@ -23,15 +23,14 @@ impl Mirror {
         let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
         let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
         let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
-        let is_share = |listing: &GroupListing| listing.kind.as_ref().is_some_and(|kind| kind.eq_ignore_ascii_case(SHARE));
-        let all: BTreeMap<String, bool> = listed.iter().map(|listing| (listing.group.clone(), is_share(listing))).collect();
+        let all: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
         let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
         let fits = |group: &str| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
-        for (group, is_share) in all.iter().filter(|(group, _)| fits(group)) {
-            if *is_share {
+        for (group, kind) in all.iter().filter(|(group, _)| fits(group)) {
+            if *kind == GroupKind::Share {
                 self.miss(Missing::Group(group.clone()), share_group(group));
                 continue;
             }
