@@ -21,9 +21,10 @@ fn offering(api: ApiKey, version_max: Option<i16>) -> Watched {
     way
 }
 
-/// Exit code and stderr.
+/// Exit code and stderr, with one line to read.
 fn run(words: &str) -> (Option<i32>, String) {
-    let did = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(words.split(' ')).timeout(LONG / 2).output().unwrap();
+    let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    let did = klog.args(words.split(' ')).write_stdin("2\n").timeout(LONG / 2).output().unwrap();
     (did.status.code(), String::from_utf8_lossy(&did.stderr).into_owned())
 }
 
@@ -35,11 +36,15 @@ fn what_a_version_cannot_say_is_not_left_unsaid() {
         (ApiKey::JoinGroup, 4, "consume t -g g --instance-id i -c 1", "does not support static members"),
         (ApiKey::CreateTopics, 3, "topic create u", "--replicas"),
         (ApiKey::Metadata, 3, "topic describe typo", "without making it"),
+        (ApiKey::ListTransactions, 0, "txn list --longer-than 1s", "does not support listing transactions by how long they are open"),
+        (ApiKey::ConsumerGroupHeartbeat, 0, "consume -r t.* -g g --protocol consumer -c 1", "does not support regular expressions"),
+        (ApiKey::Produce, 6, "produce t -z zstd", "does not support zstd"),
+        (ApiKey::Produce, 2, "produce t", "Produce in a version from 3"),
         (ApiKey::DescribeConfigs, 0, "topic config get t", "DescribeConfigs in a version from 1"),
     ] {
         let way = offering(api, Some(version_max));
         let (code, said) = run(&format!("-b {} {words}", way.address));
-        if code != Some(1) || !said.contains(told) {
+        if code != Some(1) || !said.contains(told) || said.contains("may be stored") {
             wrong.push((words, code, said));
         }
     }

@@ -260,7 +260,8 @@ impl Connection {
         }
     }
 
-    fn lacks(&self, feature: String) -> ClientError {
+    /// The error for something that this broker cannot do.
+    pub(super) fn lacks(&self, feature: String) -> ClientError {
         ClientError::Unsupported { address: self.address.to_string(), feature }
     }
 
@@ -274,7 +275,7 @@ impl Connection {
     /// request's [`Records::Elsewhere`](crate::wire::codec::Records), by their number.
     pub async fn submit<R: Request>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<Pending<R>, ClientError> {
         let version = self.version::<R>(cap)?;
-        if let Some((_, feature)) = super::needs::needs(request).filter(|(first, _)| version < *first) {
+        if let Some(feature) = request.beyond(version) {
             return Err(self.lacks(feature.to_owned()));
         }
         self.submit_version(version, request, slots).await

@@ -20,7 +20,6 @@ mod fake;
 mod internal;
 mod login;
 mod metadata;
-mod needs;
 pub mod peer;
 mod producer;
 pub(crate) mod security;
@@ -29,6 +28,7 @@ pub use crate::access::{
     Acl, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter, PatternType, Permission, ResourceKind, Rule,
 };
 pub use crate::wire::api::ApiKey;
+pub use crate::wire::api::k19_create_topics::TOPIC_DEFAULTS;
 pub use crate::wire::error::ErrorCode;
 pub use crate::wire::group_records::OffsetCommitValue;
 pub use crate::wire::records::{Compression, ControlType, Header, Headers, TimestampType};
@@ -47,7 +47,6 @@ pub use consumer::{BatchFacts, CONSUMER_PROTOCOL, CommittedEach, Consumer, Consu
 pub use error::{ClientError, ConfigError, Tried};
 pub use internal::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
-pub use needs::TOPIC_DEFAULTS;
 pub use producer::{Deliveries, NO_TIME, NewRecord, Partitioner, Producer, PushError, Setback, Stored, TopicWriter};
 pub use security::SecurityConfig;
 

@@ -9,7 +9,6 @@ use crate::client::coordinator::Coordinated;
 use crate::client::error::is_retriable;
 use crate::client::{Lane, Target, Topics};
 use crate::types::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs};
-use crate::wire::api::ApiKey;
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic as MarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -106,10 +105,6 @@ impl Admin {
                 .client
                 .retry("ListTransactions", async || {
                     let connection = self.client.connection(Target::Broker(broker), Lane::General).await?;
-                    if filter.open_longer_than.is_some() && connection.version::<ListTransactionsRequest>(i16::MAX)? < 1 {
-                        let feature = format!("{} by duration", ApiKey::ListTransactions.name());
-                        return Err(ClientError::Unsupported { address: format!("broker {broker}"), feature });
-                    }
                     let response = connection.call(&request).await?;
                     ClientError::check(|| format!("broker {broker}"), response.error_code, None)?;
                     Ok(response)

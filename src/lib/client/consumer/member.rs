@@ -262,19 +262,12 @@ impl Member {
         let answered = async {
             let coordinator = self.client.coordinator(&self.group).await?;
             let connection = self.client.connection(Target::Broker(coordinator), Lane::General).await?;
-            let unsupported =
-                |feature: &str| ClientError::Unsupported { address: format!("broker {coordinator}"), feature: feature.into() };
-            match connection.version::<ConsumerGroupHeartbeatRequest>(i16::MAX) {
-                Err(_) => return Err(unsupported(CONSUMER_PROTOCOL)),
-                Ok(0) if request.subscribed_topic_regex.is_some() => {
-                    return Err(unsupported("regular expressions in the consumer group protocol"));
-                }
-                Ok(_) => (),
-            }
+            let unsupported = || connection.lacks(CONSUMER_PROTOCOL.to_owned());
+            connection.version::<ConsumerGroupHeartbeatRequest>(i16::MAX).map_err(|_| unsupported())?;
             let response = connection.call(&request).await?;
             match ErrorCode::from(response.error_code) {
                 // The protocol is there and turned off (`group.version`).
-                ErrorCode::UnsupportedVersion => Err(unsupported(CONSUMER_PROTOCOL)),
+                ErrorCode::UnsupportedVersion => Err(unsupported()),
                 _ => Ok(response),
             }
         };

@@ -61,7 +61,10 @@ impl Sender {
             if failure.is_retriable() || matches!(failure, ClientError::Closed(_)) {
                 self.again(&tp, batch, failure.again(), true);
             } else {
-                (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+                // What a broker cannot take was not sent.
+                if !matches!(failure, ClientError::Unsupported { .. }) {
+                    (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+                }
                 self.failed(&tp, batch, failure.again());
             }
         }

@@ -17,7 +17,7 @@ use super::batch::{Batch, Identity};
 use super::lane::Lane;
 use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
-use crate::client::{Acks, Client, ClientError, Target, Topics, backoff, lock};
+use crate::client::{Acks, Client, ClientError, Codec, Target, Topics, backoff, lock};
 use crate::types::{BrokerId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
@@ -34,6 +34,8 @@ const LINGER_MAX: Duration = Duration::from_millis(100);
 /// Bytes of batches that close a request: what one takes is answered before a slow link, or a quota, makes its broker look silent. A larger
 /// batch travels alone.
 const REQUEST_BYTES: usize = 1 << 20;
+/// The first version of Produce that may carry zstd.
+const ZSTD_FROM: i16 = 7;
 /// How long records wait for a topic that the cluster says it does not have.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 /// How long records wait for their partition's leader before somebody is told. Most elections are over by then.
@@ -425,9 +427,10 @@ impl Sender {
         self.requests_in_flight += 1;
         let number = link.next_sent;
         link.next_sent += 1;
-        let Some(connection) = link.connection.clone() else {
-            let error = ClientError::Closed("connection");
-            return self.on_done(Done::Answered(broker, number, Answered { answer: Err(error), batches }));
+        let connection = link.connection.clone().ok_or(ClientError::Closed("connection"));
+        let connection = match connection.and_then(|connection| self.takes_codec(&connection).map(|()| connection)) {
+            Ok(connection) => connection,
+            Err(error) => return self.on_done(Done::Answered(broker, number, Answered { answer: Err(error), batches })),
         };
         if acks == Acks::None {
             // A broker that reads no more must not hold up what is for the others.
@@ -446,6 +449,15 @@ impl Sender {
                 });
             }
         }
+    }
+
+    /// A broker from before zstd (KIP-110) has no word for why it cannot read the batch.
+    fn takes_codec(&self, connection: &Connection) -> Result<(), ClientError> {
+        let is_zstd = matches!(self.accumulator.config.compression, Codec::Zstd(_));
+        if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_FROM {
+            return Err(connection.lacks("zstd (Kafka 2.1 does)".to_owned()));
+        }
+        Ok(())
     }
 
     /// The leader of a partition, if one is known now.

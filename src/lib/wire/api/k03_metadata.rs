@@ -54,3 +54,8 @@ message! {
         offline_replicas: Vec<i32> => 5..,
     }
 }
+
+pub(super) fn beyond(request: &MetadataRequest, version: i16) -> Option<&'static str> {
+    let must_not_make = !request.allow_auto_topic_creation && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
+    (version < 4 && must_not_make).then_some("asking for a topic without making it (Kafka 0.11 does)")
+}

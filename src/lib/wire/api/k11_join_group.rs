@@ -40,3 +40,7 @@ message! {
         metadata: Bytes => 0..,
     }
 }
+
+pub(super) fn beyond(request: &JoinGroupRequest, version: i16) -> Option<&'static str> {
+    (version < 5 && request.group_instance_id.is_some()).then_some("static members (group.instance.id)")
+}

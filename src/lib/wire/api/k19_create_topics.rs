@@ -54,3 +54,11 @@ message! {
         is_sensitive: bool => 5..,
     }
 }
+
+/// What a broker lacks that has to be told both numbers (before KIP-464).
+pub const TOPIC_DEFAULTS: &str = "new topics without a number of partitions and of replicas";
+
+pub(super) fn beyond(request: &CreateTopicsRequest, version: i16) -> Option<&'static str> {
+    let leaves_open = |topic: &RequestTopic| topic.assignments.is_empty() && (topic.num_partitions == -1 || topic.replication_factor == -1);
+    (version < 4 && request.topics.iter().any(leaves_open)).then_some(TOPIC_DEFAULTS)
+}

@@ -33,3 +33,7 @@ message! {
         error_message: Option<String> => 0..; null 0..,
     }
 }
+
+pub(super) fn beyond(request: &ElectLeadersRequest, version: i16) -> Option<&'static str> {
+    (version < 1 && request.election_type != 0).then_some("unclean elections")
+}

@@ -25,3 +25,8 @@ message! {
         transaction_state: String => 0..,
     }
 }
+
+pub(super) fn beyond(request: &ListTransactionsRequest, version: i16) -> Option<&'static str> {
+    let by_time = (version < 1 && 0 <= request.duration_filter).then_some("listing transactions by how long they are open");
+    by_time.or((version < 2 && request.transactional_id_pattern.is_some()).then_some("listing transactions by a pattern"))
+}

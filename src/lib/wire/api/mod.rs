@@ -75,13 +75,20 @@ pub trait Request: Wire + Default + 'static {
     const KEY: ApiKey;
     /// Its answer.
     type Response: Wire + Default;
+
+    /// The feature that this request asks for and that version has no place for, where a broker would do something else without it, and say
+    /// that it went well. What is merely a hint, such as a leader epoch, may be left out.
+    fn beyond(&self, _version: i16) -> Option<&'static str> {
+        None
+    }
 }
 
-/// `KEY Name module Request Response FIRST..=LAST flexible FROM;` with the versions that Kafka 4.3 decodes. `inside` are our own, which
-/// nodes of a cluster ask each other and no client ever sees; they have one version, a flexible one.
+/// `KEY Name module Request Response FIRST..=LAST flexible FROM;` with the versions that Kafka 4.3 decodes; with `beyond` at its end, the
+/// module has the function of that name for [`Request::beyond`]. `inside` are our own, which nodes of a cluster ask each other and no client
+/// ever sees; they have one version, a flexible one.
 macro_rules! apis {
     (
-        $($key:literal $name:ident $module:ident $request:ident $response:ident $min:literal..=$max:literal flexible $flexible:tt;)*
+        $($key:literal $name:ident $module:ident $request:ident $response:ident $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*
         inside { $($own_key:literal $own_name:ident $own_module:ident $own_request:ident $own_response:ident;)* }
     ) => {
         /// An API that klog can encode and decode.
@@ -122,6 +129,7 @@ macro_rules! apis {
         $(impl Request for $module::$request {
             const KEY: ApiKey = ApiKey::$name;
             type Response = $module::$response;
+            $(fn beyond(&self, version: i16) -> Option<&'static str> { $module::$beyond(self, version) })?
         })*
         $(impl Request for $own_module::$own_request {
             const KEY: ApiKey = ApiKey::$own_name;
@@ -174,11 +182,11 @@ apis! {
     0 Produce k00_produce ProduceRequest ProduceResponse 3..=13 flexible 9;
     1 Fetch k01_fetch FetchRequest FetchResponse 4..=18 flexible 12;
     2 ListOffsets k02_list_offsets ListOffsetsRequest ListOffsetsResponse 1..=11 flexible 6;
-    3 Metadata k03_metadata MetadataRequest MetadataResponse 0..=13 flexible 9;
+    3 Metadata k03_metadata MetadataRequest MetadataResponse 0..=13 flexible 9 beyond;
     8 OffsetCommit k08_offset_commit OffsetCommitRequest OffsetCommitResponse 2..=10 flexible 8;
     9 OffsetFetch k09_offset_fetch OffsetFetchRequest OffsetFetchResponse 1..=10 flexible 6;
     10 FindCoordinator k10_find_coordinator FindCoordinatorRequest FindCoordinatorResponse 0..=6 flexible 3;
-    11 JoinGroup k11_join_group JoinGroupRequest JoinGroupResponse 0..=9 flexible 6;
+    11 JoinGroup k11_join_group JoinGroupRequest JoinGroupResponse 0..=9 flexible 6 beyond;
     12 Heartbeat k12_heartbeat HeartbeatRequest HeartbeatResponse 0..=4 flexible 4;
     13 LeaveGroup k13_leave_group LeaveGroupRequest LeaveGroupResponse 0..=5 flexible 4;
     14 SyncGroup k14_sync_group SyncGroupRequest SyncGroupResponse 0..=5 flexible 4;
@@ -186,7 +194,7 @@ apis! {
     16 ListGroups k16_list_groups ListGroupsRequest ListGroupsResponse 0..=5 flexible 3;
     17 SaslHandshake k17_sasl_handshake SaslHandshakeRequest SaslHandshakeResponse 0..=1 flexible never;
     18 ApiVersions k18_api_versions ApiVersionsRequest ApiVersionsResponse 0..=4 flexible 3;
-    19 CreateTopics k19_create_topics CreateTopicsRequest CreateTopicsResponse 2..=7 flexible 5;
+    19 CreateTopics k19_create_topics CreateTopicsRequest CreateTopicsResponse 2..=7 flexible 5 beyond;
     20 DeleteTopics k20_delete_topics DeleteTopicsRequest DeleteTopicsResponse 1..=6 flexible 4;
     21 DeleteRecords k21_delete_records DeleteRecordsRequest DeleteRecordsResponse 0..=2 flexible 2;
     22 InitProducerId k22_init_producer_id InitProducerIdRequest InitProducerIdResponse 0..=6 flexible 2;
@@ -206,7 +214,7 @@ apis! {
     36 SaslAuthenticate k36_sasl_authenticate SaslAuthenticateRequest SaslAuthenticateResponse 0..=2 flexible 2;
     37 CreatePartitions k37_create_partitions CreatePartitionsRequest CreatePartitionsResponse 0..=3 flexible 2;
     42 DeleteGroups k42_delete_groups DeleteGroupsRequest DeleteGroupsResponse 0..=2 flexible 2;
-    43 ElectLeaders k43_elect_leaders ElectLeadersRequest ElectLeadersResponse 0..=2 flexible 2;
+    43 ElectLeaders k43_elect_leaders ElectLeadersRequest ElectLeadersResponse 0..=2 flexible 2 beyond;
     44 IncrementalAlterConfigs k44_incremental_alter_configs IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse 0..=1 flexible 1;
     45 AlterPartitionReassignments k45_alter_partition_reassignments AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse 0..=1 flexible 0;
     46 ListPartitionReassignments k46_list_partition_reassignments ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse 0..=0 flexible 0;
@@ -221,8 +229,8 @@ apis! {
     61 DescribeProducers k61_describe_producers DescribeProducersRequest DescribeProducersResponse 0..=0 flexible 0;
     64 UnregisterBroker k64_unregister_broker UnregisterBrokerRequest UnregisterBrokerResponse 0..=0 flexible 0;
     65 DescribeTransactions k65_describe_transactions DescribeTransactionsRequest DescribeTransactionsResponse 0..=0 flexible 0;
-    66 ListTransactions k66_list_transactions ListTransactionsRequest ListTransactionsResponse 0..=2 flexible 0;
-    68 ConsumerGroupHeartbeat k68_consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse 0..=1 flexible 0;
+    66 ListTransactions k66_list_transactions ListTransactionsRequest ListTransactionsResponse 0..=2 flexible 0 beyond;
+    68 ConsumerGroupHeartbeat k68_consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse 0..=1 flexible 0 beyond;
     69 ConsumerGroupDescribe k69_consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse 0..=1 flexible 0;
     74 ListConfigResources k74_list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse 0..=1 flexible 0;
     75 DescribeTopicPartitions k75_describe_topic_partitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse 0..=0 flexible 0;
