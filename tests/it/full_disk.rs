@@ -286,6 +286,14 @@ fn a_folder_that_takes_nothing_is_told_and_no_trim_is_vouched_for() {
     assert_eq!(ask_to_delete(&mut raw, 1), ErrorCode::KafkaStorageError, "a restart would bring the record back");
     until("it is not ready", LONG / 4, || (get(&pages, "/readyz").0 == 503).then_some(()));
     until("it says so", LONG, || node.stderr().contains("cannot be written to").then_some(()));
+    // What is left where a volume was mounted is not the node's folder.
+    std::fs::create_dir(node.data()).unwrap();
+    let topics =
+        vec![k19_create_topics::RequestTopic { name: "new".to_owned(), num_partitions: 1, replication_factor: 1, ..Default::default() }];
+    raw.call(7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
+    assert!(!node.data().join("new-0").exists(), "records would be acknowledged into it");
+    assert_eq!(ask_to_delete(&mut raw, 1), ErrorCode::KafkaStorageError);
+    std::fs::remove_dir_all(node.data()).unwrap();
     std::fs::rename(&away, node.data()).unwrap();
     until("it is ready", LONG, || (get(&pages, "/readyz").0 == 200).then_some(()));
     delete_before(&mut raw, 1);

@@ -59,7 +59,7 @@ impl Disk {
     pub(super) fn look(&self, folder: &DataFolder) -> DiskState {
         let state = if folder.is_failing() {
             DiskState::Failing
-        } else if is_unwritable(folder.path()) {
+        } else if is_unwritable(folder.path()) || folder.check_in_place().is_err() {
             DiskState::Unwritable
         } else if has_room(folder.path(), self.state() == DiskState::Full) {
             DiskState::Good

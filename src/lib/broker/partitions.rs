@@ -452,6 +452,7 @@ impl Partitions {
     ) -> Result<Arc<Partition>, PartitionsError> {
         let index = PartitionIndex::new(index).expect("counted from 0");
         let tp = TopicPartition { topic: topic.name.clone(), partition: index };
+        self.folder.check_in_place()?;
         let folder = self.folder.partition(&tp);
         if self.folder.topic_id(&tp).is_some_and(|id| id != topic.id) {
             self.set_aside(&folder)?;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -79,6 +80,10 @@ fn io_at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
     move |source| FolderError::Io { path, source }
 }
 
+fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
+    fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))
+}
+
 /// One of the four checkpoint files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checkpoint {
@@ -118,6 +123,8 @@ pub struct FoundPartition {
 #[derive(Debug)]
 pub struct DataFolder {
     path: PathBuf,
+    /// Its device and inode.
+    identity: (u64, u64),
     shutdown: Shutdown,
     /// The disk failed to keep what it was given.
     is_failing: AtomicBool,
@@ -136,7 +143,17 @@ impl DataFolder {
             false if same_boot() => Shutdown::ProcessDied,
             false => Shutdown::PowerLost,
         };
-        Ok(DataFolder { path: path.to_owned(), shutdown, is_failing: AtomicBool::new(false), _lock: lock })
+        let identity = identity_of(path).map_err(io_at(path))?;
+        Ok(DataFolder { path: path.to_owned(), identity, shutdown, is_failing: AtomicBool::new(false), _lock: lock })
+    }
+
+    /// Fails where its path does not lead to it any more: it was moved or deleted, or its volume is not mounted. Whatever is written there
+    /// then is hidden from the next start.
+    pub fn check_in_place(&self) -> Result<(), FolderError> {
+        match identity_of(&self.path).map_err(io_at(&self.path))? == self.identity {
+            true => Ok(()),
+            false => Err(io_at(&self.path)(io::Error::other("it is another folder than the one that the node started with"))),
+        }
     }
 
     /// Whether another process has taken the folder. Nothing is made in it.
@@ -266,6 +283,7 @@ impl DataFolder {
 
     /// Writes a checkpoint. It is an optimisation, but one that must not be read half: it is replaced whole, and synced.
     pub fn write_checkpoint(&self, which: Checkpoint, offsets: &Offsets) -> Result<(), FolderError> {
+        self.check_in_place()?;
         // A log of which nothing is noted begins at 0. The shorter the file, the more likely it can be written on a full disk.
         let lines = offsets.iter().filter(|(_, offset)| which != Checkpoint::LogStart || Offset::ZERO < **offset);
         let mut text = format!("0\n{}\n", lines.clone().count());
