@@ -262,6 +262,20 @@ async fn a_voter_that_comes_back_at_another_address_makes_a_majority() {
     nodes.stop_all().await;
 }
 
+/// Amid a change of addresses, node by node. It leads partitions, and may become the controller.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_that_is_not_where_the_settings_say_is_reached_for_everything() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.stop(3).await;
+    nodes.open_elsewhere(3).await;
+    for number in [1, 2] {
+        let peers = &nodes.server(number).node().peers;
+        nodes.until(number, "it has its connection", |_| peers.reach().borrow().connected.contains(&id(3))).await;
+        assert!(peers.may_live(id(3)).await, "over a lane that is opened when it is needed");
+    }
+    nodes.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_process_with_a_nodes_number_is_not_taken_for_it() {
     let mut nodes = Nodes::start(3, &[]).await;

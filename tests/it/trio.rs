@@ -153,6 +153,14 @@ impl Nodes {
         self.servers.insert(number, server);
     }
 
+    /// Starts a voter again that listens for the others elsewhere, of which only its own settings know.
+    pub async fn open_elsewhere(&mut self, number: i32) {
+        let (elsewhere, known) = (Port::free(), self.voters.clone());
+        self.voters.insert(id(number), elsewhere.address().to_string());
+        self.open(number).await;
+        self.voters = known;
+    }
+
     /// Stops a node, takes all that it has kept, and starts it again.
     pub async fn replace_disk(&mut self, number: i32) {
         self.stop(number).await;

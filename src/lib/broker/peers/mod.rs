@@ -69,8 +69,11 @@ pub struct Peers {
 }
 
 /// A node that there is.
+#[derive(Default)]
 struct Known {
     address: String,
+    /// Where it is reached instead, for as long as nobody answers there.
+    moved_to: Option<String>,
     /// Which process of it was reached last.
     incarnation: Uuid,
     /// Rung when the node itself has called, so that it is called back at once.
@@ -151,7 +154,7 @@ impl Peers {
         }
         let mut known = self.known();
         let is_new = !known.contains_key(&id);
-        let entry = known.entry(id).or_insert_with(|| Known { address: String::new(), incarnation: Uuid::ZERO, called: Arc::default() });
+        let entry = known.entry(id).or_default();
         if entry.address != address {
             address.clone_into(&mut entry.address);
         }
@@ -218,7 +221,8 @@ impl Peers {
         if let Some(connection) = open.as_ref().filter(|connection| !connection.has_ended()) {
             return Ok(connection.clone());
         }
-        let (address, _) = self.address(to)?;
+        let address = self.known().get(&to).map(|known| known.moved_to.as_ref().unwrap_or(&known.address).clone());
+        let address = address.ok_or(PeerError::NoAddress(to))?;
         let connection = Arc::new(self.dial(&address, to, lane, DIAL_MAX).await?);
         *open = Some(connection.clone());
         Ok(connection)
@@ -261,13 +265,15 @@ impl Peers {
         while let Some((address, _)) = self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called)) {
             let mut dialed = self.dial(&address, to, Lane::Raft, WATCH_DIAL_MAX).await;
             if dialed.is_err()
-                && let Some(moved) = self.dial_caller(to, &address).await
+                && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
             {
+                self.redirect(to, Some(moved_to));
                 tokio::select! {
                     // What was refused before says nothing of who has just hung up.
                     () = self.watch_one(to, moved) => dialed = Err(PeerError::Ended),
                     known = self.dial_until_there(to) => dialed = known,
                 }
+                self.redirect(to, None);
                 self.set_reach(|reach| dialed.is_err() && reach.connected.remove(&to));
             }
             match dialed {
@@ -292,9 +298,18 @@ impl Peers {
 
     /// A node that is not where it is known to be, and calls from elsewhere. Only a controller writes a new address down, and there may be none
     /// without its vote.
-    async fn dial_caller(&self, to: BrokerId, not_at: &str) -> Option<PeerConnection> {
+    async fn dial_caller(&self, to: BrokerId, not_at: &str) -> Option<(String, PeerConnection)> {
         let caller = self.callers.borrow().iter().rfind(|caller| caller.id == to && caller.address != not_at).cloned()?;
-        self.dial(&caller.address, to, Lane::Raft, WATCH_DIAL_MAX).await.ok()
+        let connection = self.dial(&caller.address, to, Lane::Raft, WATCH_DIAL_MAX).await.ok()?;
+        Some((caller.address, connection))
+    }
+
+    /// All lanes lead to the process that has the kept connection: one that votes may lead partitions, and be the controller.
+    fn redirect(&self, id: BrokerId, moved_to: Option<String>) {
+        if let Some(known) = self.known().get_mut(&id) {
+            known.moved_to = moved_to;
+        }
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).retain(|(peer, lane), _| *peer != id || *lane == Lane::Raft);
     }
 
     /// Until a node answers where it is known to be, or is forgotten: the caller may have been a second process with its number.
