@@ -169,6 +169,9 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
         assert!(!did.status.success() && said.contains("before 0.11") && !said.contains("klog log repair"), "{words:?}: {said}");
     }
     assert_eq!(fs::read(&segment).unwrap(), OLD_MESSAGE);
+    let damaged = [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat();
+    fs::write(&segment, [&damaged, OLD_MESSAGE].concat()).unwrap();
+    assert!(!log(&["repair", "-y", partition.to_str().unwrap()]).status.success(), "a whole one follows");
     // What comes behind it is looked at all the same.
     let later = folder.path().join("young-0");
     fs::create_dir(&later).unwrap();
@@ -178,6 +181,6 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
         assert!(said.contains("before 0.11") && said.contains("young-0"), "{verb}: {said}");
     }
     // Bytes that only look like that are damage.
-    fs::write(&segment, [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat()).unwrap();
+    fs::write(&segment, damaged).unwrap();
     shown(&["repair", "-y", partition.to_str().unwrap()]);
 }
