@@ -43,3 +43,7 @@ message! {
         error_code: i16 => 0..,
     }
 }
+
+pub(super) fn beyond(request: &TxnOffsetCommitRequest, version: i16) -> Option<&'static str> {
+    (version < 3 && 0 <= request.generation_id).then_some("fencing a group's former members in transactions (KIP-447)")
+}

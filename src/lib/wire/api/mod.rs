@@ -203,7 +203,7 @@ apis! {
     25 AddOffsetsToTxn k25_add_offsets_to_txn AddOffsetsToTxnRequest AddOffsetsToTxnResponse 0..=4 flexible 3;
     26 EndTxn k26_end_txn EndTxnRequest EndTxnResponse 0..=5 flexible 3;
     27 WriteTxnMarkers k27_write_txn_markers WriteTxnMarkersRequest WriteTxnMarkersResponse 1..=2 flexible 1;
-    28 TxnOffsetCommit k28_txn_offset_commit TxnOffsetCommitRequest TxnOffsetCommitResponse 0..=5 flexible 3;
+    28 TxnOffsetCommit k28_txn_offset_commit TxnOffsetCommitRequest TxnOffsetCommitResponse 0..=5 flexible 3 beyond;
     29 DescribeAcls k29_describe_acls DescribeAclsRequest DescribeAclsResponse 1..=3 flexible 2;
     30 CreateAcls k30_create_acls CreateAclsRequest CreateAclsResponse 1..=3 flexible 2;
     31 DeleteAcls k31_delete_acls DeleteAclsRequest DeleteAclsResponse 1..=3 flexible 2;
