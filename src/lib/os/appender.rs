@@ -3,7 +3,8 @@
 //!
 //! What a new page of a file costs is most of what an append costs, and it depends on how the page comes to be: touched through a map it is
 //! one fault and one bookkeeping of the file system per 4 KiB, written in long runs the kernel takes large folios. So a busy file's window
-//! is first written full of zeros and mapped then; that is done by a job, ahead of the appends.
+//! is first written full of zeros and mapped then; that is done by a job, ahead of the appends. For the same reason a busy file's `pwrite` is
+//! padded with zeros: batches end anywhere, and each would else begin and end in a row of small folios.
 //!
 //! A file system that copies on write has no windows: it finds a new place for a page whenever that was written to, allocated or not, and on a
 //! full disk a store into a map would end the process.
@@ -28,6 +29,11 @@ const PAGE: u64 = 4096;
 /// How much is written by one call. More would need folios for which a full page cache must be compacted first: calls of 1 MiB and more spent up
 /// to six times as much on that as on all else together.
 const RUN_BYTES: u64 = 256 << 10;
+/// Writes are padded to a multiple of this. Those of 16 KiB take half as long then, those of 128 KiB three quarters.
+const FOLIO_BYTES: u64 = 128 << 10;
+/// Not before so much was appended since the last cut, so that the padding of many slow files takes no memory to speak of. Nor so near to where
+/// the file is full: it would be closed with a tail.
+const UNPADDED_BYTES: u64 = 2 << 20;
 /// As many parts may a call have (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 /// A window that the append itself has to open is no longer than this, so that it is not kept waiting.
@@ -59,6 +65,10 @@ pub struct Appender {
     windows_end: u64,
     /// Whether there may be windows at all.
     has_windows: bool,
+    /// From where on writes are padded; `None` where the file system has nothing of it.
+    pads_from: Option<u64>,
+    /// How far the last padding reached.
+    padded: u64,
     /// Where the window begins that a job readies or has readied. From there on nothing is written before `settle`.
     asked: Option<u64>,
     ahead: Arc<Ahead>,
@@ -153,11 +163,14 @@ fn windows_end_of(bytes_max: u64) -> u64 {
 
 /// Writes zeros into `[from, end)`.
 fn fill(file: &LogFile, from: u64, end: u64) -> io::Result<()> {
+    write_all_at(file, &mut zeros(end.saturating_sub(from)).collect::<Vec<_>>(), from).map(drop)
+}
+
+/// So many zeros.
+fn zeros<'a>(bytes_len: u64) -> impl Iterator<Item = IoSlice<'a>> {
     static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
-    let bytes_len = usize::try_from(end.saturating_sub(from)).map_err(io::Error::other)?;
-    let mut slices = vec![IoSlice::new(&ZEROS); bytes_len / ZEROS.len()];
-    slices.push(IoSlice::new(&ZEROS[..bytes_len % ZEROS.len()]));
-    write_all_at(file, &mut slices, from).map(drop)
+    let left = (1..=bytes_len).rev().step_by(ZEROS.len());
+    left.map(|left| IoSlice::new(usize::try_from(left).ok().and_then(|left| ZEROS.get(..left)).unwrap_or(&ZEROS)))
 }
 
 /// Writes everything at `at` and returns where it ends.
@@ -190,9 +203,12 @@ impl Appender {
     /// `bytes_max` bytes has no preallocated tail then: giving one back waits for a busy disk.
     pub fn new(file: Arc<LogFile>, end: u64, bytes_max: u64) -> Appender {
         let has_windows = !file.is_copied_on_write();
+        let pads_from = (has_windows && file.has_large_folios()).then_some(end + UNPADDED_BYTES);
         Appender {
             file,
             has_windows,
+            pads_from,
+            padded: end,
             end,
             window: None,
             next: None,
@@ -251,7 +267,7 @@ impl Appender {
         self.by_window = false;
         let is_cold = self.singles < COLD_APPENDS;
         let written = if reserved || is_cold || !self.has_windows || PWRITE_BYTES_MIN <= bytes_len || self.windows_end < end {
-            self.append_pwrite(parts)
+            self.append_pwrite(parts, end)
         } else {
             self.by_window = true;
             self.append_copy(parts)
@@ -308,9 +324,26 @@ impl Appender {
         }
     }
 
-    fn append_pwrite(&mut self, parts: &[&[u8]]) -> io::Result<()> {
-        let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
-        write_all_at(&self.file, &mut slices, self.end).map(|_| ())
+    /// Writes parts that reach to `end`.
+    fn append_pwrite(&mut self, parts: &[&[u8]], end: u64) -> io::Result<()> {
+        let write = |padding_len| {
+            let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).chain(zeros(padding_len)).collect();
+            write_all_at(&self.file, &mut slices, self.end)
+        };
+        // A disk may have room for the parts, and none for more.
+        match self.padding_behind(end).map(write) {
+            Some(Ok(padded)) => self.padded = padded,
+            Some(Err(_)) | None => drop(write(0)?),
+        }
+        Ok(())
+    }
+
+    /// How many zeros follow a write that reaches to `end`, if any do.
+    fn padding_behind(&self, end: u64) -> Option<u64> {
+        let to = end.next_multiple_of(FOLIO_BYTES);
+        let filled = [&self.window, &self.next].into_iter().flatten().map(Window::end).fold(self.padded, u64::max);
+        let is_busy = self.pads_from? <= self.end;
+        (is_busy && filled < end && to + (end - self.end) + UNPADDED_BYTES <= self.windows_end).then_some(to - end)
     }
 
     fn append_copy(&mut self, parts: &[&[u8]]) -> io::Result<()> {
@@ -400,6 +433,7 @@ impl Appender {
         (self.window, self.next) = (None, None);
         (self.window_bytes, self.appends, self.singles) = (WINDOW_BYTES_MIN, 0, 0);
         (self.reserved, self.is_whole) = (self.end, false);
+        (self.pads_from, self.padded) = (self.pads_from.map(|_| self.end + UNPADDED_BYTES), self.end);
         let bytes_len = self.file.bytes_len()?;
         let left = bytes_len.saturating_sub(bytes_max).max(self.end);
         if left < bytes_len {
@@ -640,7 +674,7 @@ mod tests {
     fn a_file_that_is_copied_on_write_has_no_window() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut appender = appender(&folder);
-        appender.has_windows = false;
+        (appender.has_windows, appender.pads_from) = (false, None);
         for _ in 0..1000 {
             appender.append(&[&[7; 10_000]]).expect("appends");
             assert!(!appender.has_window() && appender.prefault_job().is_none());
@@ -678,6 +712,34 @@ mod tests {
             assert!(!appender.has_window());
         }
         assert_eq!(content(appender.file(), appender.end()), vec![7; 3_000_000]);
+    }
+
+    #[test]
+    fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
+        const BYTES_MAX: u64 = 20_000_000;
+        for bytes_len in [15_561, 100_000, 3_000_001] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let mut appender = appender_upto(&folder, BYTES_MAX);
+            appender.pads_from = Some(UNPADDED_BYTES);
+            let (mut want, mut padded_count) = (Vec::new(), 0);
+            for round in 0..BYTES_MAX / bytes_len as u64 {
+                let (part, began) = (vec![round as u8 | 1; bytes_len], appender.end());
+                appender.append_reserved(&[&part[..16], &part[16..]]).expect("appends");
+                want.extend_from_slice(&part);
+                let file_len = appender.file().bytes_len().expect("a length");
+                assert!(
+                    file_len == appender.end() || (UNPADDED_BYTES <= began && file_len == appender.end().next_multiple_of(FOLIO_BYTES))
+                );
+                padded_count += u32::from(appender.end() < file_len);
+            }
+            assert!(0 < padded_count, "{bytes_len}");
+            assert_eq!(appender.file().bytes_len().expect("a length"), appender.end(), "a full file has no tail");
+            assert!(content(appender.file(), appender.end()) == want, "no byte differs");
+            // After a cut it has to be busy again.
+            appender.truncate(3_000_000).expect("cuts");
+            appender.append_reserved(&[&[7; 1000]]).expect("appends");
+            assert_eq!(appender.file().bytes_len().expect("a length"), 3_001_000);
+        }
     }
 
     #[test]

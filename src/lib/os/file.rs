@@ -12,11 +12,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
 use nix::sys::sendfile::sendfile64;
-use nix::sys::statfs::{BTRFS_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
-/// btrfs, bcachefs and ZFS, by the numbers with which `statfs` tells them.
-const COPIES_ON_WRITE: [FsType; 3] = [BTRFS_SUPER_MAGIC, FsType(0xca45_1a4e), FsType(0x2fc1_2fc1)];
 
 /// An open file. It stays readable for whoever holds it, after it was renamed or deleted too.
 #[derive(Debug)]
@@ -41,11 +37,6 @@ impl LogFile {
     /// Its length on disk, in bytes, preallocated ones included.
     pub fn bytes_len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
-    }
-
-    /// Whether its file system writes what was changed to another place on the disk. One that does not say so does not.
-    pub(super) fn is_copied_on_write(&self) -> bool {
-        fstatfs(&self.file).is_ok_and(|stat| copies_on_write(stat.filesystem_type(), stat.files()))
     }
 
     /// Fills `into` from `position`; an error where the file ends before.
@@ -315,11 +306,6 @@ pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::R
     }
 }
 
-/// A container's own layers go by their own name, but say how many inodes the file system under them can have: btrfs has no number for that.
-fn copies_on_write(kind: FsType, inodes_max: u64) -> bool {
-    COPIES_ON_WRITE.contains(&kind) || (kind == OVERLAYFS_SUPER_MAGIC && inodes_max == 0)
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;
@@ -329,19 +315,6 @@ mod tests {
 
     use super::*;
     use crate::os::Appender;
-
-    #[test]
-    fn the_layers_of_a_container_are_as_what_they_lie_on() {
-        let table = [
-            (OVERLAYFS_SUPER_MAGIC, 0, true),
-            (OVERLAYFS_SUPER_MAGIC, 1000, false),
-            (BTRFS_SUPER_MAGIC, 0, true),
-            (FsType(0xef53), 1000, false),
-        ];
-        for (kind, inodes_max, want) in table {
-            assert_eq!(copies_on_write(kind, inodes_max), want, "{kind:?} {inodes_max}");
-        }
-    }
 
     #[test]
     fn a_sync_that_failed_fails_for_everybody() {

@@ -6,6 +6,7 @@ mod child;
 mod disk;
 mod durable;
 mod file;
+mod file_system;
 mod listener;
 mod map;
 mod memory;

@@ -52,7 +52,7 @@ fn reopen(folder: &TempDir, log: Log, opened: OpenAs) -> Log {
 #[test]
 fn appends_that_allocate_get_the_space_of_a_fast_segment_at_once() {
     let (_folder, mut log) = fast();
-    assert_eq!(tail(&log), 0, "large ones allocate nothing");
+    assert!(tail(&log) < 128 << 10, "large ones allocate nothing but their padding");
     append_small(&mut log, A_MINUTE_LATER);
     assert!(tail(&log) < 1_000_000, "it lasts for a minute and more");
     append_small(&mut log, NOW);
