@@ -16,6 +16,7 @@ use klog::wire::api::k51_alter_user_scram_credentials::{self as k51, AlterUserSc
 use klog::wire::api::k55_describe_quorum as k55;
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
+use klog::wire::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
 use klog::wire::api::k30002_forward::{ANSWERED, ForwardRequest};
 use klog::wire::codec::{Reader, Wire as _};
 use klog::wire::error::ErrorCode;
@@ -244,6 +245,18 @@ async fn a_node_that_was_away_elects_with_a_voter_that_it_never_heard_of() {
     nodes.kill(2);
     nodes.open(3).await;
     create(&nodes, 3, "t", 2).await;
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_without_a_leader_is_described_without_an_error() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    create(&nodes, 1, "t", 1).await;
+    nodes.stop(3).await;
+    nodes.until(1, "one has no leader", |node| node.image().topic("t").unwrap().partitions.iter().any(|one| one.leader.is_none())).await;
+    let described = nodes.ask(1, 0, &DescribeTopicPartitionsRequest::default()).await;
+    let leaderless = described.topics[0].partitions.iter().filter(|partition| partition.leader_id == -1);
+    assert_eq!(leaderless.map(|partition| partition.error_code).collect::<Vec<_>>(), [0]);
     nodes.stop_all().await;
 }
 

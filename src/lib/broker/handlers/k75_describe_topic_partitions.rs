@@ -76,7 +76,8 @@ fn cursor(topic: &Topic, partition: usize) -> ResponseNextCursor {
 fn known(image: &ClusterImage, topic: &Topic, first: usize, end: usize) -> ResponseTopic {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.get()).collect::<Vec<_>>();
     let partitions = topic.partitions.iter().zip(0..).take(end).skip(first).map(|(partition, partition_index)| ResponsePartition {
-        error_code: if partition.leader.is_some() { ErrorCode::None.code() } else { ErrorCode::LeaderNotAvailable.code() },
+        // Unlike Metadata, this has no error for a partition without a leader.
+        error_code: ErrorCode::None.code(),
         partition_index,
         leader_id: partition.leader.map_or(-1, BrokerId::get),
         leader_epoch: partition.leader_epoch.get(),
