@@ -223,7 +223,9 @@ impl Log {
         let header = &place.header;
         let epoch = LeaderEpoch::new(header.leader_epoch);
         let timed = |offset: i64, timestamp| Offset::new(offset).map(|offset| TimedOffset { offset, timestamp, epoch });
-        if header.attributes.timestamp_type() == TimestampType::LogAppendTime && self.start.get() <= header.base_offset {
+        // Compaction may have taken the first ones.
+        let has_first = self.start.get() <= header.base_offset && header.last_offset_delta < header.records_count;
+        if header.attributes.timestamp_type() == TimestampType::LogAppendTime && has_first {
             return Ok(timed(header.base_offset, header.max_timestamp).filter(|_| wanted(header.max_timestamp)));
         }
         let slice = segment.slice(place.position, place.end(), &self.folder)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::super::compact::Step;
 use super::super::segment::Segment;
 use super::*;
+use crate::wire::records::TimestampType;
 
 const SEGMENT_BYTES: u32 = 2000;
 
@@ -258,4 +259,17 @@ fn a_large_active_segment_goes_when_all_of_it_is_trimmed() {
         log.housekeeping(NOW, log.end(), false).expect("is kept");
         assert_eq!((log.size_bytes().min(1), log.start(), log.end()), (left, offset(1), offset(1)));
     }
+}
+
+#[test]
+fn a_time_leads_to_no_record_that_compaction_took() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = small(folder.path(), "compact");
+    // Of one key, so the last alone stays.
+    let batch =
+        stamped(&[b"a", b"b", b"c"], NOW.0, ProducerStamp::NONE, Attributes::default().with_timestamp_type(TimestampType::LogAppendTime));
+    log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
+    log.roll(NOW).expect("rolls");
+    compact(&mut log, |_| ());
+    assert_eq!(log.offset_for_time(NOW, log.end(), ReadFrom::Disk).expect("looks").map(|found| found.offset), Some(offset(2)));
 }
