@@ -401,3 +401,44 @@ fn a_start_does_not_cut_off_records_of_an_old_format() {
     data.fails("serve --listen 127.0.0.1:0 --data", "before 0.11");
     assert_eq!(fs::read(data.file(0, "log")).unwrap(), crate::cli_log::OLD_MESSAGE);
 }
+
+#[test]
+fn a_folder_that_is_put_in_after_a_crash_is_not_deleted() {
+    let (theirs, data) = (Data::of_segments(), Data::after(|node| drop(ok(node, &["produce", "u"], b"1\n"))));
+    fs::remove_file(data.path(".kafka_cleanshutdown")).unwrap();
+    fs::rename(theirs.path("t-0"), data.path("t-0")).unwrap();
+    has_said(&data.start(&[]), "-stray holds no partition of this node");
+    // Whoever is told to look whether it is needed can.
+    let mut folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
+    let stray = folders.find(|folder| folder.to_string_lossy().ends_with("-stray")).unwrap();
+    let dumped = Command::new(env!("CARGO_BIN_EXE_klog")).args(["log", "dump", "-f", "%t%k"]).arg(stray).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&dumped.stdout), "t1t2t3t4t5t6t7t8t9");
+}
+
+/// Apache Kafka does not start on a folder that has one of klog's in it.
+#[test]
+fn nothing_is_made_in_a_folder_of_apache_kafka() {
+    let data = Data(tempfile::tempdir().unwrap());
+    fs::create_dir_all(data.path("__cluster_metadata-0")).unwrap();
+    data.fails("serve --listen 127.0.0.1:0 --data", "Apache Kafka's");
+    assert!(!data.path("klog-quorum").exists());
+}
+
+#[test]
+fn a_compaction_that_kafka_left_half_done_is_told() {
+    let data = Data::of_segments();
+    fs::rename(data.file(3, "log"), data.file(3, "log.swap")).unwrap();
+    for verb in ["verify", "dump", "repair -y"] {
+        data.fails(&format!("log {verb}"), "log.swap");
+    }
+}
+
+/// Up to Kafka 3.8 a follower, and compaction, note the last offset of several batches with the position of the first.
+#[test]
+fn an_index_entry_may_speak_for_several_batches() {
+    let data = Data::of_segments();
+    for (relative, is_sound) in [(2, true), (3, false)] {
+        fs::write(data.file(0, "index"), [[0, 0, 0, relative], 300_073u32.to_be_bytes()].concat()).unwrap();
+        assert_eq!(data.run("log verify").status.success(), is_sound, "{relative}");
+    }
+}

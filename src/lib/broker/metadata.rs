@@ -22,6 +22,8 @@ use super::server::{ClusterConfig, ServerConfig};
 /// Where a klog of before kept the metadata.
 const OLD_LOG: &str = "klog-metadata.log";
 
+/// Where Apache Kafka keeps its metadata.
+const KAFKAS_LOG: &str = "__cluster_metadata-0";
 /// How long clients are still told of a node that was lost: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
 /// (2.10 and later) takes a node that is not named any more for removed, and a partition whose new leader is named in the same answer then
 /// rests for a second.
@@ -52,6 +54,12 @@ pub enum MetadataError {
         found: String,
         /// Which cluster this node is in.
         own: Uuid,
+    },
+    /// Apache Kafka works in it, and would not start any more beside a folder of klog's.
+    #[error("{} is Apache Kafka's (it has {KAFKAS_LOG}): give another folder (--data); klog mirror copies topics from a Kafka that runs", path.display())]
+    OfKafka {
+        /// The folder.
+        path: PathBuf,
     },
     /// It holds partitions, and nobody knows of what cluster.
     #[error(
@@ -112,6 +120,9 @@ pub struct Metadata {
 impl Metadata {
     /// Checks that the folder is this node's, and that nothing in it would be lost. Nothing is known of the cluster yet.
     pub fn open(config: &ServerConfig, folder: &DataFolder) -> Result<Metadata, MetadataError> {
+        if folder.path().join(KAFKAS_LOG).exists() {
+            return Err(MetadataError::OfKafka { path: folder.path().to_owned() });
+        }
         let meta = folder.read_meta()?;
         if let Some(meta) = &meta
             && meta.node != config.node_id

@@ -1,5 +1,6 @@
 //! What all tasks of one node share. Each part has one owner; `Node` only holds them together.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::access::{Authorizer, SaslMechanism, Windows};
@@ -134,9 +135,13 @@ impl Node {
     }
 
     /// Opens what an image gives to this node, as [`Partitions::open`] does. Blocks; to be called once, before [`Node::follow`].
-    pub(super) fn open_partitions(&self, image: &ClusterImage) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
+    pub(super) fn open_partitions(
+        &self,
+        image: &ClusterImage,
+        removed: &BTreeSet<TopicId>,
+    ) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.quotas.follow(image.access());
-        self.partitions.open(&self.wanted(image))
+        self.partitions.open(&self.wanted(image), removed)
     }
 
     fn wanted<'a>(&'a self, image: &'a ClusterImage) -> Wanted<'a> {

@@ -7,7 +7,7 @@ mod notes;
 mod tests;
 mod upkeep;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -230,11 +230,11 @@ impl Partitions {
 
     /// Opens everything that the image gives to this node, and returns the partitions whose logs have lost committed records: the controller has to
     /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
-    /// [`Partitions::follow`].
-    pub fn open(&self, wanted: &Wanted<'_>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
+    /// [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
+    pub fn open(&self, wanted: &Wanted<'_>, removed: &BTreeSet<TopicId>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
-        let sorted = self.sort_out(wanted, &noted)?;
+        let sorted = self.sort_out(wanted, &noted, removed)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
         let short = self.find_short(wanted.image, &noted, &sorted);

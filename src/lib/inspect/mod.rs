@@ -14,6 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use crate::log::{DataFolder, FolderError};
+use crate::log::{SWAP_ENDING, SWAP_LEFT};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
 pub use repair::{Repair, repair};
 pub use scan::{FoundBatch, Piece, scan};
@@ -43,7 +44,8 @@ pub struct Segment {
     pub path: PathBuf,
 }
 
-/// The partitions in a data folder, or the one whose folder it is, or the one segment that a `.log` file is.
+/// The partitions in a data folder, or the one whose folder it is, or the one segment that a `.log` file is. A folder that was set aside
+/// counts only where it is named itself.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     if path.is_file() {
         let folder = path.parent().unwrap_or(Path::new("."));
@@ -58,12 +60,23 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
-        if entry.path().is_dir() {
+        if entry.path().is_dir() && entry.file_name().to_str().is_some_and(|name| in_service(name) == name) {
             found.extend(partition(&entry.path())?);
         }
     }
     found.sort_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
     Ok(found)
+}
+
+impl Partition {
+    /// Fails where some of its records are in no segment.
+    pub fn check_whole(&self) -> io::Result<()> {
+        let names = fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|entry| entry.file_name());
+        match names.map(|name| name.to_string_lossy().into_owned()).find(|name| name.ends_with(SWAP_ENDING)) {
+            Some(name) => Err(io::Error::new(io::ErrorKind::Unsupported, format!("{name}: {SWAP_LEFT}"))),
+            None => Ok(()),
+        }
+    }
 }
 
 /// The data folder that a path of [`partitions`] lies in.
@@ -80,12 +93,18 @@ fn nameless(folder: &Path) -> Partition {
     Partition { topic: name.clone(), name, number: 0, folder: folder.to_owned(), segments: Vec::new() }
 }
 
-/// A folder named `TOPIC-N`, or nothing.
+/// The name that a folder had before it became `NAME.UNIQUE-stray`, `-delete` or `-future`.
+fn in_service(name: &str) -> &str {
+    let aside = ["-stray", "-delete", "-future"].into_iter().find_map(|ending| name.strip_suffix(ending)?.rsplit_once('.'));
+    aside.map_or(name, |(before, _)| before)
+}
+
+/// A folder named `TOPIC-N`, now or before it was set aside, or nothing.
 fn partition(folder: &Path) -> io::Result<Option<Partition>> {
     // A link has the partition's name, whatever it leads to; `.` has none of its own.
     let real = if folder.is_symlink() { folder.to_owned() } else { folder.canonicalize()? };
     let Some(name) = real.file_name().and_then(|name| name.to_str()) else { return Ok(None) };
-    let Some((topic, number)) = name.rsplit_once('-') else { return Ok(None) };
+    let Some((topic, number)) = in_service(name).rsplit_once('-') else { return Ok(None) };
     let Some(number) = number.parse().ok().filter(|number| 0 <= *number) else { return Ok(None) };
     let mut segments = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -46,6 +46,7 @@ struct Place {
 
 /// Reads everything of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
+    partition.check_whole()?;
     let (mut verified, mut transactions) = (Verified::default(), Transactions::default());
     for (at, segment) in partition.segments.iter().enumerate() {
         let next = partition.segments.get(at + 1).map(|next| next.base);
@@ -123,7 +124,8 @@ pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     Ok(whole[..end].to_vec())
 }
 
-/// An entry of 8 bytes: the last offset of a batch, counted from the segment's first, and the batch's position.
+/// An entry of 8 bytes: the last offset of a batch, counted from the segment's first, and the batch's position. Up to Kafka 3.8 it may be
+/// the position of a batch before, which was written together with it.
 fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) -> io::Result<()> {
     let path = segment.path.with_extension("index");
     let mut last = None;
@@ -134,7 +136,7 @@ fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) ->
         let what = match (found, last.is_some_and(|last| offset <= last)) {
             (_, true) => format!("offset {offset} follows a larger one"),
             (None, false) => format!("no batch begins at byte {position}, where offset {offset} shall be"),
-            (Some(place), false) if !(place.base..=place.last).contains(&offset) => {
+            (Some(place), false) if !(place.base..=places.last().unwrap_or(place).last).contains(&offset) => {
                 format!("the batch at byte {position} has offsets {} to {}, not {offset}", place.base, place.last)
             }
             (Some(_), false) => {

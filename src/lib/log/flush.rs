@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::append::EPOCH_FILE;
 use super::segment::Kind;
 use super::{Log, LogError};
-use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
+use crate::os::{Appender, LogFile, is_out_of_files, sync_folder, write_back_gently};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// The files that must reach the disk so that everything below an offset is safe.
@@ -196,12 +196,9 @@ impl Log {
         self.publish().map_err(failed)?;
         // One that stays is found by the next start.
         let _ = self.spare_set_aside().map(std::fs::remove_file);
-        if let Some(appender) = &mut self.appender {
-            appender.cut_tail().map_err(failed)?;
-            self.active_mut().write_indexes(&folder, true).map_err(failed)?;
-        } else {
-            self.active_mut().write_indexes(&folder, false).map_err(failed)?;
-        }
+        let is_written = self.appender.as_mut().map(Appender::cut_tail).transpose().map_err(failed)?.is_some();
+        self.active_mut().note_youngest(&folder).map_err(failed)?;
+        self.active_mut().write_indexes(&folder, is_written).map_err(failed)?;
         self.producers.expire(now, self.config.producer_expiry_ms);
         if self.first_base() < self.end { self.take_snapshot().map_err(failed) } else { Ok(()) }
     }

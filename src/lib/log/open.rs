@@ -25,7 +25,7 @@ use super::keep::Cut;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
-use super::segment::{FileLens, Kind, Segment};
+use super::segment::{FileLens, Kind, Segment, Youngest};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
@@ -275,7 +275,7 @@ impl Log {
         let file_len = segment.bytes_len;
         self.end = segment.base;
         if file_len == 0 {
-            segment.reset(0, &folder)?;
+            segment.reset(0, &folder, |_| Ok(false))?;
             return Ok(Scanned::default());
         }
         let file = LogFile::open(&path)?;
@@ -284,7 +284,11 @@ impl Log {
         if from == ScanFrom::LastEntry {
             position = segment.last_indexed(&mut pieces, &folder)?;
         }
-        segment.reset(position, &folder)?;
+        segment.reset(
+            position,
+            &folder,
+            |noted| Ok(from == ScanFrom::LastEntry && is_youngest(&mut pieces, position, self.end, noted)?),
+        )?;
         segment.first_timestamp = first_header(&file)?.map(|first| first.max_timestamp).filter(|first| 0 <= *first);
         // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
         let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
@@ -443,6 +447,23 @@ fn open_batch(found: Result<BatchView<'_>, RecordError>, end: Offset) -> Option<
     (follows && batch.check_crc().is_ok()).then_some(batch)
 }
 
+/// Whether the whole batches from `position` on, which follow `end`, come to one that ends as `noted` says, and to no younger one before.
+fn is_youngest(pieces: &mut Pieces<'_>, mut position: u64, mut end: Offset, noted: Youngest) -> io::Result<bool> {
+    while let Some(header) = open_batch(pieces.batch_at(position)?, end).map(|batch| *batch.header()) {
+        if noted.offset.get() <= header.last_offset() || noted.timestamp <= header.max_timestamp {
+            return Ok((header.last_offset(), header.max_timestamp) == (noted.offset.get(), noted.timestamp));
+        }
+        position += header.total_len() as u64;
+        end = Offset::new(header.last_offset()).unwrap_or(end).next();
+    }
+    Ok(false)
+}
+
+/// How the name of a segment ends that Apache Kafka's compaction was about to put in the place of others, which may be gone already.
+pub const SWAP_ENDING: &str = "log.swap";
+/// What a person is told of such a file.
+pub const SWAP_LEFT: &str = "Apache Kafka ended amid a compaction, and records are in here alone: let it start once on this folder";
+
 /// What is in the folder, without what an earlier run was about to delete.
 fn open_listing(folder: &Path) -> Result<Listing, LogError> {
     if folder.is_symlink() && !folder.exists() {
@@ -453,14 +474,17 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
     }
     std::fs::create_dir_all(folder).map_err(io_at(folder))?;
     remove_tree(&folder.join(COMPACTING)).map_err(io_at(folder))?;
-    let mut listing = Listing::default();
+    let (mut listing, mut odd) = (Listing::default(), Vec::new());
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let entry = entry.map_err(io_at(folder))?;
         let name = entry.file_name();
         listing.has_spare |= name == SPARE_FILE;
         let Some((stem, suffix)) = name.to_str().and_then(|name| name.split_once('.')) else { continue };
+        if suffix == SWAP_ENDING {
+            return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
+        }
         if [".deleted", ".tmp", ".cleaned"].iter().any(|odd| name.to_str().is_some_and(|name| name.ends_with(odd))) {
-            std::fs::remove_file(entry.path()).map_err(io_at(entry.path()))?;
+            odd.push(entry.path());
             continue;
         }
         let Some(base) = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == 20) else { continue };
@@ -476,6 +500,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
             _ => (),
         }
     }
+    odd.into_iter().try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
     // An index without its log is a left-over.
     let logs: Vec<Offset> = listing.segments.keys().copied().filter(|base| !Kind::Log.path(folder, *base).exists()).collect();
     for base in logs {

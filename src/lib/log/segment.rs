@@ -220,7 +220,8 @@ impl Segment {
     }
 
     /// Believes the first `position` bytes alone: indexes keep what they say of these. The batches behind are about to be taken in again.
-    pub(super) fn reset(&mut self, position: u64, folder: &Path) -> io::Result<()> {
+    /// The next entry of the time index stays too where it `is_true`: it is what a stop adds, and each start and stop would else write to the file.
+    pub(super) fn reset(&mut self, position: u64, folder: &Path, is_true: impl FnOnce(Youngest) -> io::Result<bool>) -> io::Result<()> {
         let (index, times) = (Kind::Index.path(folder, self.base), Kind::TimeIndex.path(folder, self.base));
         let entries = self.offsets.entries(|| index.clone())?;
         // The entry of the batch at `position` itself is true as well, unless nothing is.
@@ -229,6 +230,9 @@ impl Segment {
         let last = entries.before(keep).map(|entry| OffsetEntry::from_bytes(entry).relative);
         let entries = self.times.entries(|| times.clone())?;
         let keep_times = last.map_or(0, |last| entries.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last));
+        let next = entries.get(keep_times).map(TimeEntry::from_bytes);
+        let next = next.map(|entry| Youngest { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
+        let keep_times = keep_times + usize::from(next.map_or(Ok(false), is_true)?);
         self.offsets.truncate(keep, &index)?;
         self.times.truncate(keep_times, &times)?;
         self.youngest = OnceLock::new();
@@ -391,9 +395,15 @@ impl Segment {
 
     /// Closes the books: a last entry of the time index, everything in the files, nothing behind it.
     pub(super) fn seal(&mut self, folder: &Path) -> io::Result<()> {
+        self.note_youngest(folder)?;
+        self.write_indexes(folder, true)
+    }
+
+    /// Has the time index end with the youngest record: Apache Kafka takes that entry for the age of any segment that it need not recover.
+    pub(super) fn note_youngest(&mut self, folder: &Path) -> io::Result<()> {
         let youngest = self.youngest(folder)?;
         self.push_time(youngest, folder);
-        self.write_indexes(folder, true)
+        Ok(())
     }
 
     /// Brings the indexes' entries to their files.

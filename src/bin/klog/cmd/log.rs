@@ -40,6 +40,10 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut line = Vec::new();
     let (mut failed, mut index) = (false, 0);
     for partition in &partitions {
+        if let Err(error) = partition.check_whole() {
+            failed = true;
+            talk.warn(format!("{}: {error}", partition.folder.display()));
+        }
         for segment in &partition.segments {
             let mut outcome: anyhow::Result<()> = Ok(());
             let scanned = inspect::scan(&segment.path, |piece| {

@@ -14,7 +14,7 @@ use super::{Partitions, PartitionsError, Wanted};
 
 impl Partitions {
     /// Takes away the folders that are not to be served: those of topics that are gone, of an earlier life of a topic (KIP-516), or outdated.
-    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted) -> Result<Sorted, PartitionsError> {
+    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted, removed: &BTreeSet<TopicId>) -> Result<Sorted, PartitionsError> {
         let image = wanted.image;
         self.remove_later(self.folder.leftovers()?);
         let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp)).cloned().collect();
@@ -28,7 +28,7 @@ impl Partitions {
             } else if is_given {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
                 self.notices.add(&Notice::Outdated { folder: found.folder });
-            } else if was_deleted(&found, image, noted) {
+            } else if was_deleted(&found, image, noted, removed) {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
@@ -96,13 +96,14 @@ pub(super) struct Sorted {
 }
 
 /// Whether a folder that is not to be served was a partition here, which went while the node was away. Any other is somebody's copy, or the
-/// sign of an accident.
-fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted) -> bool {
+/// sign of an accident. `removed` are topics that are known to be deleted.
+fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &BTreeSet<TopicId>) -> bool {
+    let (has_died, is_removed) = (noted.shutdown != Shutdown::Clean, found.topic_id.is_some_and(|id| removed.contains(&id)));
     // Nobody deletes anything while the only node is away, but it may have died amid that.
-    if image.brokers().len() == 1 && noted.shutdown == Shutdown::Clean {
-        return false;
+    if image.brokers().len() == 1 {
+        return has_died && is_removed;
     }
-    let has_other_name = found.topic_id.and_then(|id| image.topic_by_id(id)).is_some_and(|topic| topic.name != found.tp.topic);
+    let is_moved = found.topic_id.and_then(|id| image.topic_by_id(id)).is_some_and(|topic| topic.name == found.tp.topic);
     // Only a clean stop has noted the newest partitions, too.
-    noted.marks.contains_key(&found.tp) || (noted.shutdown != Shutdown::Clean && !has_other_name)
+    noted.marks.contains_key(&found.tp) || (has_died && (is_removed || is_moved))
 }

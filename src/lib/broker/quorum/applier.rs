@@ -1,6 +1,7 @@
 //! The thread that carries out what the quorum has committed: it applies the records in order, changes this node's partitions, and only then
 //! shows the new image. What waits is applied together. Must never know who asked for a change.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -71,6 +72,8 @@ pub struct Applier {
     shown_index: u64,
     records_count: usize,
     opened: bool,
+    /// Until then: the topics that were deleted.
+    removed: BTreeSet<TopicId>,
     /// Whether this node's partitions are not yet what the image says.
     is_behind: bool,
 }
@@ -78,7 +81,16 @@ pub struct Applier {
 impl Applier {
     /// One that has applied nothing yet.
     pub fn new(node: Arc<Node>) -> Applier {
-        Applier { node, image: ClusterImage::default(), index: 0, shown_index: 0, records_count: 0, opened: false, is_behind: false }
+        Applier {
+            node,
+            image: ClusterImage::default(),
+            index: 0,
+            shown_index: 0,
+            records_count: 0,
+            opened: false,
+            removed: BTreeSet::new(),
+            is_behind: false,
+        }
     }
 
     /// Works until it is told to stop.
@@ -130,7 +142,7 @@ impl Applier {
             }
             Ask::Open(reply) => {
                 self.show();
-                let opened = self.node.open_partitions(&self.image);
+                let opened = self.node.open_partitions(&self.image, &std::mem::take(&mut self.removed));
                 self.opened = opened.is_ok();
                 let _ = reply.send(opened);
             }
@@ -142,8 +154,10 @@ impl Applier {
     fn apply(&mut self, index: u64, entry: Bytes) -> Result<(), ApplyError> {
         let records = entry::decode(entry)?;
         for record in &records {
-            if let Record::Cluster { id } = record {
-                self.join(*id)?;
+            match record {
+                Record::Cluster { id } => self.join(*id)?,
+                Record::RemoveTopic { id } if !self.opened => _ = self.removed.insert(*id),
+                _ => (),
             }
             self.image.apply(record);
         }

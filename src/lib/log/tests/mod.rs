@@ -351,3 +351,33 @@ fn many_producers_are_looked_at_seldom_and_forgotten_all_the_same() {
         assert_eq!(log.producers.entries.len(), count, "after {after_ms} ms");
     }
 }
+
+/// Apache Kafka takes the last entry for the segment's age after a clean stop, and deletes by it.
+#[test]
+fn a_closed_log_notes_its_youngest_record_once() {
+    let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[]));
+    let times = || std::fs::read(folder.path().join("t-0/00000000000000000000.timeindex")).expect("a file");
+    let youngest = || times().last_chunk().map(index::TimeEntry::from_bytes).map(|entry| (entry.timestamp - NOW.0, entry.relative));
+    let mut log = open(folder.path(), &config, CLEAN);
+    for (time, bytes_len) in [(0, 5000), (1, 10), (2, 10)] {
+        log.append_as_leader(&batch(&[&vec![7; bytes_len]], NOW.0 + time), epoch(0), NOW).expect("appends");
+    }
+    log.close(NOW).expect("closes");
+    assert_eq!(youngest(), Some((2, 2)));
+    let mut log = open(folder.path(), &config, CLEAN);
+    assert_eq!(youngest(), Some((2, 2)), "a start writes nothing");
+    log.append_as_leader(&batch(&[b"a"], NOW.0 + 3), epoch(0), NOW).expect("appends");
+    drop(log);
+    open(folder.path(), &config, DIED).close(NOW).expect("closes");
+    assert_eq!(youngest(), Some((3, 3)));
+}
+
+#[test]
+fn a_compaction_that_kafka_left_half_done_is_not_opened() {
+    let folder = tempfile::tempdir().expect("a folder");
+    drop(open(folder.path(), &config(&[]), CLEAN));
+    let left = ["log.deleted", "log.swap"].map(|ending| folder.path().join(format!("t-0/{:020}.{ending}", 0)));
+    left.iter().for_each(|path| std::fs::write(path, b"records").expect("writes"));
+    assert!(matches!(try_open(folder.path(), &config(&[]), POWER), Err(LogError::Malformed { .. })));
+    assert!(left.iter().all(|path| path.exists()));
+}
