@@ -276,6 +276,9 @@ impl Log {
         if self.appender.is_none() {
             let active = self.active();
             let file = Arc::clone(active.file(&self.folder)?);
+            if file.bytes_len()? < active.bytes_len {
+                return Err(io::Error::other("the segment's file is shorter than it was: somebody has cut or exchanged it"));
+            }
             let appender = Appender::new(file, active.bytes_len, self.config.topic.segment_bytes.into());
             self.appender = Some(appender);
         }

@@ -86,10 +86,15 @@ impl<const N: usize> IndexFile<N> {
 
     /// Adds an entry. It reaches the file now and then; a failure to write it is no error, for the next try comes.
     pub(super) fn push(&mut self, entry: [u8; N], path: impl FnOnce() -> PathBuf) {
-        self.tail.push(entry);
-        if TAIL_ENTRIES <= self.tail.len() {
+        if self.hold(entry) {
             let _ = self.write(&path());
         }
+    }
+
+    /// Adds an entry in memory alone, and returns whether it is time to write.
+    pub(super) fn hold(&mut self, entry: [u8; N]) -> bool {
+        self.tail.push(entry);
+        TAIL_ENTRIES <= self.tail.len()
     }
 
     /// Writes what waits in memory.

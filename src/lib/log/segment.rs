@@ -155,7 +155,8 @@ impl Segment {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
-        let file = LogFile::open(&Kind::Log.path(folder, self.base))?;
+        let path = Kind::Log.path(folder, self.base);
+        let file = if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_again(&path) }?;
         Ok(self.file.get_or_init(|| Arc::new(file)))
     }
 
@@ -180,7 +181,7 @@ impl Segment {
     /// Takes in a batch that stands at the end of the file by now.
     pub(super) fn appended(&mut self, batch: &BatchHeader, folder: &Path, index_interval_bytes: u32) {
         let last = Offset::new(batch.last_offset()).expect("the log stamped the batch");
-        let (base, position) = (self.base, self.bytes_len);
+        let position = self.bytes_len;
         let first = self.bytes_len == 0;
         let known = self.youngest(folder).ok().flatten();
         let mut youngest = known;
@@ -194,8 +195,11 @@ impl Segment {
         if u64::from(index_interval_bytes) < self.bytes_since_entry
             && let Some(entry) = self.entry(last, position)
         {
-            self.offsets.push(entry.to_bytes(), || Kind::Index.path(folder, base));
             self.push_time(youngest, folder);
+            if self.offsets.hold(entry.to_bytes()) {
+                // The next try comes.
+                let _ = self.write_indexes(folder, false);
+            }
             self.bytes_since_entry = 0;
         }
         let bytes_len = batch.total_len() as u64;
@@ -406,16 +410,17 @@ impl Segment {
         Ok(())
     }
 
-    /// Brings the indexes' entries to their files.
+    /// Brings the indexes' entries to their files. Times go first: a start reads on from the last offset in the file, and takes the time index's
+    /// word for all that lies before.
     pub(super) fn write_indexes(&mut self, folder: &Path, exactly: bool) -> io::Result<()> {
         let (index, times, aborted) =
             (Kind::Index.path(folder, self.base), Kind::TimeIndex.path(folder, self.base), Kind::TxnIndex.path(folder, self.base));
         if exactly {
-            self.offsets.write_exactly(&index)?;
             self.times.write_exactly(&times)?;
+            self.offsets.write_exactly(&index)?;
         } else {
-            self.offsets.write(&index)?;
             self.times.write(&times)?;
+            self.offsets.write(&index)?;
         }
         self.aborted.write(&aborted)
     }

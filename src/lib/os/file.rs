@@ -30,6 +30,11 @@ impl LogFile {
         OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path).map(LogFile::of)
     }
 
+    /// The same for one that has to be there.
+    pub fn open_again(path: &Path) -> io::Result<LogFile> {
+        OpenOptions::new().read(true).write(true).open(path).map(LogFile::of)
+    }
+
     fn of(file: File) -> LogFile {
         LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0) }
     }

@@ -103,7 +103,8 @@ fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted, remo
     if image.brokers().len() == 1 {
         return has_died && is_removed;
     }
-    let is_moved = found.topic_id.and_then(|id| image.topic_by_id(id)).is_some_and(|topic| topic.name == found.tp.topic);
-    // Only a clean stop has noted the newest partitions, too.
-    noted.marks.contains_key(&found.tp) || (has_died && (is_removed || is_moved))
+    let now = image.topic(found.tp.topic.as_str());
+    let has_gone = is_removed || now.is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+    // Notes know a name alone, which may be that of the topic that has it now. Only a clean stop has noted the newest partitions, too.
+    if noted.marks.contains_key(&found.tp) { has_gone || now.is_none() } else { has_died && has_gone }
 }

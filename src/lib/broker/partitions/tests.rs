@@ -251,3 +251,17 @@ fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
         assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync} {is_led}");
     }
 }
+
+/// The notes know a partition by its name alone.
+#[test]
+fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over() {
+    for (removed, is_kept) in [(BTreeSet::new(), true), (BTreeSet::from([id(1)]), false)] {
+        let (folder, mut image, partitions) = filled();
+        partitions.close(&SystemClock::default()).expect("closes");
+        drop(partitions);
+        make_again(&mut image);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        with_wanted(&image, |wanted| partitions.open(wanted, &removed)).expect("opens");
+        assert_eq!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")), is_kept);
+    }
+}

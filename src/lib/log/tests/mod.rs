@@ -381,3 +381,35 @@ fn a_compaction_that_kafka_left_half_done_is_not_opened() {
     assert!(matches!(try_open(folder.path(), &config(&[]), POWER), Err(LogError::Malformed { .. })));
     assert!(left.iter().all(|path| path.exists()));
 }
+
+/// A start reads on from the last entry of the offset index, and has only the time index for all that lies before.
+#[test]
+fn a_crash_hides_no_young_record_among_older_ones() {
+    let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[("index.interval.bytes", "0")]));
+    let mut log = open(folder.path(), &config, CLEAN);
+    for number in 0..1500 {
+        log.append_as_leader(&batch(&[b"a"], if number == 100 { NOW.0 } else { 5 }), epoch(0), NOW).expect("appends");
+    }
+    drop(log);
+    let log = open(folder.path(), &config, DIED);
+    assert_eq!(log.offset_for_time(NOW, log.end(), ReadFrom::Disk).expect("looks").map(|found| found.offset), Some(offset(100)));
+    assert!(!log.active().is_older_than(NOW.0, log.folder()).expect("looks"), "retention would delete it");
+}
+
+/// Nothing is written behind a hole, and a segment that is gone does not come back empty.
+#[test]
+fn a_file_that_was_exchanged_for_a_shorter_one_is_not_used() {
+    let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[]));
+    let mut log = open(folder.path(), &config, CLEAN);
+    log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+    log.close(NOW).expect("closes");
+    let (mut log, path) = (open(folder.path(), &config, CLEAN), folder.path().join("t-0/00000000000000000000.log"));
+    let mut is_refused = || {
+        log.active_mut().cool();
+        log.append_as_leader(&batch(&[b"b"], NOW.0), epoch(0), NOW).is_err()
+    };
+    std::fs::write(&path, b"short").expect("writes");
+    assert!(is_refused());
+    std::fs::remove_file(&path).expect("removes");
+    assert!(is_refused() && !path.exists());
+}
