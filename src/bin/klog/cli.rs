@@ -7,6 +7,7 @@ mod cluster;
 mod config;
 mod consume;
 mod group;
+mod habits;
 mod log;
 mod mirror;
 mod other;
@@ -309,7 +310,9 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
     if words.get(1).is_some_and(|word| word == "--help-json") {
         return Ok(Talk::default().object(&pages::help_json())?);
     }
-    let matches = match command().try_get_matches_from(asking_for_help(words)) {
+    let command = command();
+    let words = habits::with_delimiters(&command, asking_for_help(words))?;
+    let matches = match command.try_get_matches_from(words) {
         Ok(matches) => matches,
         Err(error) => return refuse(&error),
     };
@@ -347,7 +350,7 @@ fn refuse(error: &clap::Error) -> anyhow::Result<()> {
         return Err(Silent(crate::exit::USAGE).into());
     }
     let (message, hint) = told(&error.render().to_string());
-    Err(Failure::usage(message).hint(hint).into())
+    Err(Failure::usage(message).hint(habits::of_kcat(error).unwrap_or(hint)).into())
 }
 
 /// What is wrong and what to do, out of clap's paragraphs.

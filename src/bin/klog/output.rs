@@ -1,6 +1,7 @@
 //! What a command says: data on stdout, talk on stderr; tables for a person, one JSON object for a script; questions before
 //! anything is destroyed. It must never know what the data means.
 
+use std::fmt;
 use std::fs::{File, Metadata};
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
@@ -252,27 +253,35 @@ impl Progress {
             return;
         }
         if self.bar.is_none() && SHOWN_AFTER < self.started.elapsed() {
-            self.bar = Some(self.draw());
+            self.bar = Some(self.draw(position));
         }
         if let Some(bar) = &self.bar {
             bar.set_position(position);
         }
     }
 
-    fn draw(&self) -> ProgressBar {
+    fn draw(&self, position: u64) -> ProgressBar {
         let bar = match self.length {
             Some(length) => ProgressBar::new(length),
             None => ProgressBar::new_spinner(),
         };
+        // What was done before it appeared was not done in no time.
+        let bar = bar.with_position(position).with_elapsed(self.started.elapsed());
         bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(5));
         let template = match (self.unit, self.length) {
-            (Unit::Bytes, Some(_)) => "{msg} {bar:30} {bytes}/{total_bytes} {bytes_per_sec} {eta}",
-            (Unit::Bytes, None) => "{msg} {bytes} {bytes_per_sec}",
-            (Unit::Records | Unit::Partitions, Some(_)) => "{msg} {bar:30} {human_pos}/{human_len} {per_sec} {eta}",
-            (Unit::Records | Unit::Partitions, None) => "{msg} {human_pos} {per_sec}",
+            (Unit::Bytes, Some(_)) => "{msg} {bar:30} {bytes}/{total_bytes} {rate} {left}",
+            (Unit::Bytes, None) => "{msg} {bytes} {rate}",
+            (Unit::Records | Unit::Partitions, Some(_)) => "{msg} {bar:30} {human_pos}/{human_len} {rate} {left}",
+            (Unit::Records | Unit::Partitions, None) => "{msg} {human_pos} {rate}",
         };
         if let Ok(style) = ProgressStyle::with_template(template) {
-            bar.set_style(style);
+            let unit = self.unit;
+            let rate =
+                move |state: &ProgressState, out: &mut dyn fmt::Write| _ = out.write_str(&rate_of(unit, state.pos(), state.elapsed()));
+            let left = |state: &ProgressState, out: &mut dyn fmt::Write| {
+                _ = out.write_str(&time_left(state.pos(), state.len().unwrap_or(0), state.elapsed()));
+            };
+            bar.set_style(style.with_key("rate", rate).with_key("left", left));
         }
         bar.set_message(self.what.clone());
         bar
@@ -284,5 +293,32 @@ impl Progress {
             bar.finish_and_clear();
         }
         self.shown = false;
+    }
+}
+
+/// Over all of the time so far.
+fn rate_of(unit: Unit, done: u64, took: Duration) -> String {
+    let rate = u64::try_from(u128::from(done) * 1000 / took.as_millis().max(1)).unwrap_or(u64::MAX);
+    match unit {
+        Unit::Bytes => format!("{}/s", HumanBytes(rate)),
+        Unit::Records | Unit::Partitions => format!("{}/s", HumanCount(rate)),
+    }
+}
+
+/// At that rate; nothing where there is none yet.
+fn time_left(done: u64, all: u64, took: Duration) -> String {
+    let left = Duration::try_from_secs_f64(took.as_secs_f64() * all.saturating_sub(done) as f64 / done as f64);
+    left.map(|left| format!("{:#}", HumanDuration(left))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_counts_from_the_beginning() {
+        let took = Duration::from_secs(2);
+        assert_eq!([rate_of(Unit::Records, 300_001, took), rate_of(Unit::Bytes, 4096, took)], ["150,000/s", "2.00 KiB/s"]);
+        assert_eq!([time_left(100, 600, took), time_left(0, 600, took)], ["10s", ""]);
     }
 }

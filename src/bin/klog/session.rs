@@ -216,7 +216,7 @@ fn configure(
     talk: Talk,
     profile: Option<&Profile>,
     defaults: &[(&str, &str)],
-    named: Named,
+    mut named: Named,
     password: Option<String>,
 ) -> anyhow::Result<Target> {
     talk.explain(format!("brokers {} ({})", named.brokers, named.by));
@@ -237,6 +237,9 @@ fn configure(
             return Err(Failure::usage(format!("-X {key}: a property is KEY=VALUE")).into());
         };
         client.set(key, value)?;
+        if key == "bootstrap.servers" {
+            named = Named::new(value, By::Typed(format!("-X {key}")));
+        }
     }
     Ok(Target { client, named })
 }

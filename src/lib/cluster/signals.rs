@@ -4,11 +4,14 @@ use std::fs;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Bit of SIGHUP in the kernel's masks of signals.
 const HANGUP_BIT: u64 = 1;
+/// A signal that comes again so soon is the same wish: `timeout` sends one to the process, and one to its group.
+const ECHO_WITHIN: Duration = Duration::from_millis(200);
 
 /// Waits for these signals, which end nothing by themselves any more.
 #[derive(Debug)]
@@ -17,6 +20,8 @@ pub struct Ends {
     terminate: Signal,
     /// Not there where whoever started us has it ignored, as `nohup` does.
     hangup: Option<Signal>,
+    /// The last one that counted.
+    last: Option<(End, Instant)>,
 }
 
 /// Who wants an end.
@@ -45,7 +50,7 @@ impl Ends {
     /// Takes the signals over. Needs a runtime around it.
     pub fn new() -> io::Result<Ends> {
         let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
-        Ok(Ends { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())?, hangup })
+        Ok(Ends { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())?, hangup, last: None })
     }
 
     /// What is true from the moment one of them comes: [`Ends::next`] hears of it some wake-ups later.
@@ -58,8 +63,18 @@ impl Ends {
         Ok(has_come)
     }
 
-    /// The next one.
+    /// The next one that is no echo of the last.
     pub async fn next(&mut self) -> End {
+        loop {
+            let end = self.next_any().await;
+            if self.last.is_none_or(|(last, at)| last != end || ECHO_WITHIN < at.elapsed()) {
+                self.last = Some((end, Instant::now()));
+                return end;
+            }
+        }
+    }
+
+    async fn next_any(&mut self) -> End {
         let hangup = async {
             match &mut self.hangup {
                 Some(hangup) => hangup.recv().await,

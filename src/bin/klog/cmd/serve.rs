@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
-use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Notices, Server, ServerConfig};
+use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Notices, Server, ServerConfig, StartError};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
@@ -53,7 +53,7 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     let mut ends = klog::cluster::Ends::new()?;
     let (id, data) = (config.node_id, config.data.clone());
     let mut server = tokio::select! {
-        started = Server::start(config) => started?,
+        started = Server::start(config) => started.map_err(not_started)?,
         // A node that waits for the others of its cluster is not to be killed for that.
         _ = ends.next() => return Ok(()),
     };
@@ -142,7 +142,7 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
     kafka_keys::check_names(&config.settings)?;
     joined(&mut config, given)?;
     if let Some(name) = matches.get_one::<String>("first-user") {
-        let password = Password::new(new_password(name, false)?);
+        let password = Password::new(new_password(name, None)?);
         config.first_user = Some(FirstUser { name: name.clone(), password });
     }
     Ok(config)
@@ -280,6 +280,17 @@ fn advertised(address: &str) -> Option<Advertised> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     Some(Advertised { host: (!host.is_empty()).then(|| host.to_owned())?, port: port.parse().ok()? })
+}
+
+fn not_started(error: StartError) -> anyhow::Error {
+    match &error {
+        StartError::Listen { error: why, .. } if why.kind() == std::io::ErrorKind::AddrInUse => {
+            Failure::failed("port_taken", error.to_string())
+                .hint("ss -ltnp shows who listens there; give another port, or 0 for any free one")
+                .into()
+        }
+        _ => error.into(),
+    }
 }
 
 #[cfg(test)]

@@ -78,7 +78,7 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
         None if is_new => Mechanism::ALL.to_vec(),
         None => known.iter().map(|known| known.mechanism).collect(),
     };
-    let password = new_password(user, matches.get_flag("password-stdin"))?;
+    let password = new_password(user, Some(matches.get_flag("password-stdin")))?;
     let credential = |mechanism: &Mechanism| {
         let before = known.iter().find(|known| known.mechanism == *mechanism).map(|known| known.iterations);
         ScramCredential { mechanism: *mechanism, iterations: iterations.or(before).unwrap_or(ITERATIONS) }
@@ -147,9 +147,9 @@ fn mechanism(matches: &ArgMatches) -> Option<Mechanism> {
     text(matches, "mechanism").and_then(Mechanism::of_name)
 }
 
-/// A new password, from wherever it comes; the terminal is asked twice.
-pub fn new_password(user: &str, from_stdin: bool) -> Result<String, Failure> {
-    let given = match (from_stdin, std::env::var(NEW_PASSWORD)) {
+/// A new password, from wherever it comes; the terminal is asked twice. `from_stdin` is `--password-stdin`, where the verb has that.
+pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Failure> {
+    let given = match (from_stdin == Some(true), std::env::var(NEW_PASSWORD)) {
         (true, _) => line_of_stdin()?,
         (false, Ok(password)) => password,
         (false, Err(_)) if io::stdin().is_terminal() && io::stderr().is_terminal() => {
@@ -161,7 +161,7 @@ pub fn new_password(user: &str, from_stdin: bool) -> Result<String, Failure> {
         }
         (false, Err(_)) => {
             return Err(Failure::failed("password", format!("no password for '{user}': there is no terminal to ask on"))
-                .hint(format!("{NEW_PASSWORD} in the environment, or --password-stdin")));
+                .hint(format!("{NEW_PASSWORD} in the environment{}", from_stdin.map_or("", |_| ", or --password-stdin"))));
         }
     };
     if given.is_empty() {

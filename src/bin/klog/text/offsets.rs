@@ -33,7 +33,7 @@ pub struct Range {
 
 /// What a mistaken position is answered with.
 pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2; \
-                           TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration back such as -1h";
+                           TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration back as in @-1h";
 
 /// The most digits of an hour.
 const HOUR_DIGITS: usize = 2;

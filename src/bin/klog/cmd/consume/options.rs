@@ -73,8 +73,9 @@ impl Options {
         }
         if let Some(Edge::Time(to)) = range.to
             && now_ms() < to
+            && !matches.get_flag("exit")
         {
-            return Err(Failure::usage("the end of the range lies in the future").into());
+            return Err(Failure::usage("the end of the range lies in the future").hint("-e reads as much of it as there is").into());
         }
         if matches.get_flag("exit") && range.to.is_none() {
             range.to = Some(Edge::End);
@@ -130,12 +131,13 @@ fn tail(matches: &ArgMatches) -> Result<Option<usize>, Failure> {
 fn look(matches: &ArgMatches, json: bool) -> Result<Look, Failure> {
     let null: &[u8] = if matches.get_flag("null") { b"NULL" } else { b"" };
     let lines = json || matches.get_flag("json-lines");
+    let lines_by = if matches.get_flag("json-lines") { "-J" } else { "--json" };
     if lines && text(matches, "format").is_some() {
-        return Err(Failure::usage("-f and -J both say how records are written"));
+        return Err(Failure::usage(format!("-f and {lines_by} both say how records are written")));
     }
     for (flag, short) in [("key-delimiter", "-K"), ("delimiter", "-D")] {
         if matches.contains_id(flag) && (lines || text(matches, "format").is_some()) {
-            let other = if lines { "-J" } else { "-f" };
+            let other = if lines { lines_by } else { "-f" };
             return Err(Failure::usage(format!("{short} is for plain lines, and {other} says all of how records are written")));
         }
     }

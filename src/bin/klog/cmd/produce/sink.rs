@@ -169,7 +169,10 @@ impl<'a> Sink<'a> {
                 return Err(ClientError::UnknownPartition { tp, partitions_count }.into());
             }
             Err(PushError::Closed) => return Err(writer.why_closed().into()),
-            Err(error @ PushError::NoPartition { .. }) => {
+            Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
+                if self.writers.grow(&self.producer, tp) {
+                    return self.hand_over(parsed, number);
+                }
                 let hint = Some(FEWER_PARTITIONS).filter(|_| !std::mem::replace(&mut self.hinted, true));
                 self.outcome.refuse(number, topic, &record, &error.to_string(), hint);
             }

@@ -1,11 +1,11 @@
 //! The topics that records go to: found, made where that is asked for, and not waited for with each record where they are missing.
 //! It must never know records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, ErrorCode, NewTopic, Producer, TopicWriter};
-use klog::types::TopicName;
+use klog::client::{Client, ClientError, ErrorCode, NewTopic, Producer, TopicWriter};
+use klog::types::{TopicName, TopicPartition};
 
 use super::options::{Create, Options};
 use crate::exit::{self, Failure};
@@ -25,12 +25,21 @@ pub struct Writers<'a> {
     named: BTreeMap<String, TopicWriter>,
     /// Why others could not be opened, and since when.
     missing: BTreeMap<String, (Instant, String)>,
+    /// Topics that were made for this input, with as many partitions as the cluster gives any.
+    growing: BTreeSet<TopicName>,
 }
 
 impl<'a> Writers<'a> {
     /// None yet.
     pub fn new(session: &'a Session, options: &'a Options, talk: Talk) -> Writers<'a> {
-        Writers { session, create: options.create.as_ref(), talk, named: BTreeMap::new(), missing: BTreeMap::new() }
+        Writers {
+            session,
+            create: options.create.as_ref(),
+            talk,
+            named: BTreeMap::new(),
+            missing: BTreeMap::new(),
+            growing: BTreeSet::new(),
+        }
     }
 
     /// The writer for a topic that a record names. What to do about a missing one is said once.
@@ -52,7 +61,7 @@ impl<'a> Writers<'a> {
 
     /// A topic that is not there is made where `--create` says so, or by the cluster itself. One that makes no topics does not say so: it
     /// goes on not knowing the topic, and that is waited for only so long.
-    pub fn open(&self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
+    pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
         let session = self.session;
         let missing = match session.wait(session.client.topic_now(topic, false)) {
             Ok(_) => return Ok(session.wait(producer.topic(topic))?),
@@ -66,7 +75,10 @@ impl<'a> Writers<'a> {
         let made = session.wait(async { tokio::time::timeout(MADE_WITHIN, producer.topic(topic)).await });
         match made {
             Ok(Err(error)) if !error.is_retriable() => Err(error.into()),
-            Ok(Ok(writer)) => Ok(writer),
+            Ok(Ok(writer)) => {
+                self.made(topic);
+                Ok(writer)
+            }
             Ok(Err(_)) | Err(_) => {
                 let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster makes no topics by itself"));
                 Err(failure.hint("--create makes it, as klog topic create does").into())
@@ -74,7 +86,7 @@ impl<'a> Writers<'a> {
         }
     }
 
-    fn make(&self, topic: &TopicName, create: &Create) -> anyhow::Result<()> {
+    fn make(&mut self, topic: &TopicName, create: &Create) -> anyhow::Result<()> {
         let session = self.session;
         let new = NewTopic { name: topic.to_string(), partitions: create.partitions, replicas: create.replicas, ..NewTopic::default() };
         for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
@@ -87,7 +99,36 @@ impl<'a> Writers<'a> {
             }
         }
         session.wait(session.client.topic_made(topic, 1))?;
-        self.talk.note(format!("topic {topic} was created"));
+        self.made(topic);
         Ok(())
     }
+
+    /// It may be a mistyped name.
+    fn made(&mut self, topic: &TopicName) {
+        self.talk.note(format!("topic {topic} was created"));
+        self.growing.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| topic.clone()));
+    }
+
+    /// Gives a topic that was made for this input a partition that a record names. Returns whether its writers have that now.
+    pub fn grow(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
+        let (client, count) = (&self.session.client, tp.partition.get().saturating_add(1));
+        let growing = async {
+            match client.admin().create_partitions(&tp.topic, count, &[], false).await {
+                // Somebody else was quicker.
+                Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) && has(client, tp).await => {}
+                grown => grown?,
+            }
+            client.topic_made(&tp.topic, count.unsigned_abs() as usize).await?;
+            producer.topic(&tp.topic).await
+        };
+        let is_grown = self.growing.contains(&tp.topic) && self.session.wait(growing).is_ok();
+        if !is_grown {
+            self.growing.remove(&tp.topic);
+        }
+        is_grown
+    }
+}
+
+async fn has(client: &Client, tp: &TopicPartition) -> bool {
+    client.topic_now(&tp.topic, false).await.is_ok_and(|topic| topic.partition(tp.partition).is_some())
 }

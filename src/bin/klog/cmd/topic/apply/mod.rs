@@ -2,7 +2,7 @@
 
 mod file;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::replicas::{self, Move};
 use super::text;
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::report::{Report, count_of};
+use crate::report::{Report, count_of, list_of};
 use crate::session::Session;
 use file::{Declared, TopicsFile};
 
@@ -231,7 +231,8 @@ fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
 /// Only what takes something away asks.
 fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let taken = steps.iter().filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. })).count();
-    if taken == 0 {
+    let shortened: BTreeSet<&str> = steps.iter().filter(|step| step.keeps_less()).map(Step::topic).collect();
+    if taken == 0 && shortened.is_empty() {
         return Ok(());
     }
     let yes = matches.get_flag("yes");
@@ -242,6 +243,7 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
     let deleted: Vec<&str> =
         steps.iter().filter_map(|step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None }).collect();
     let question = match deleted.is_empty() {
+        true if !shortened.is_empty() => format!("Keep fewer records of {}, also of those that are there?", list_of(shortened)),
         true => format!("Take {taken} settings back?"),
         false => format!("Delete {} with all records?", deleted.join(", ")),
     };
@@ -292,6 +294,19 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
 }
 
 impl Step {
+    /// Whether it has the brokers delete records that they would have kept.
+    fn keeps_less(&self) -> bool {
+        let Step::Set { name, from: Some(from), to, .. } = self else { return false };
+        // What is negative is no limit.
+        let limit = |text: &str| text.parse::<u64>().unwrap_or(u64::MAX);
+        let is_new = |policy: &str| !policy.is_empty() && !from.split(',').any(|before| before.trim() == policy);
+        match name.as_str() {
+            "retention.ms" | "retention.bytes" => limit(to) < limit(from),
+            "cleanup.policy" => to.split(',').map(str::trim).any(is_new),
+            _ => false,
+        }
+    }
+
     fn topic(&self) -> &str {
         match self {
             Step::Create(topic) => &topic.name,
