@@ -304,7 +304,7 @@ fn what_a_file_says_is_the_topics_own() {
     let file = folder.path().join("topics.yaml");
     ok(&node, &["topic", "create", "t"], b"");
     let text = "topics:\n  t:\n    configs: {retention.ms: 604800000, cleanup.policy: 'compact, delete'}\n";
-    assert!(apply(&node, &file, text, &[]).1.contains("set retention.ms"), "it is the default, which may change");
+    assert!(apply(&node, &file, text, &["-y"]).1.contains("set retention.ms"), "it is the default, which may change");
     assert!(apply(&node, &file, text, &[]).2.contains("everything is as"));
     let (code, _, stderr) = apply(&node, &file, "topics:\n  renamed: {replicas: 9}\n", &["--prune", "-y"]);
     assert!(code == Some(1) && stderr.contains("topic 't' stays"), "{stderr}");

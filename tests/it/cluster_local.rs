@@ -491,7 +491,7 @@ fn in_the_foreground_a_node_that_dies_is_shown_with_its_last_words() {
 #[test]
 fn a_second_signal_kills_at_once() {
     let place = Place::new();
-    let up = Foreground::start(&place, &[]);
+    let mut up = Foreground::start(&place, &[]);
     up.says("takes it down");
     // Another command has its turn and does not end, so the nodes cannot be stopped in order.
     let lock = fs::File::open(place.clusters().join("dev/lock")).unwrap();
@@ -499,7 +499,11 @@ fn a_second_signal_kills_at_once() {
     up.signal(Signal::SIGINT);
     up.says("^C again");
     assert_eq!(place.nodes().len(), 1);
-    up.signal(Signal::SIGINT);
+    // One that comes sooner than anybody can read that is the first one's echo.
+    until("a later signal ended it", LONG, || {
+        up.signal(Signal::SIGINT);
+        up.child.try_wait().unwrap()
+    });
     assert_eq!(up.end().0, Some(130));
     assert_eq!(place.nodes(), []);
     drop(lock);
