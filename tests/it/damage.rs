@@ -442,3 +442,22 @@ fn an_index_entry_may_speak_for_several_batches() {
         assert_eq!(data.run("log verify").status.success(), is_sound, "{relative}");
     }
 }
+
+/// It may be another node's folder, whose partitions would be taken for ones that were moved away.
+#[test]
+fn partitions_of_which_nobody_knows_the_node_are_left_alone() {
+    let data = Data::of_segments();
+    fs::remove_file(data.path("meta.properties")).unwrap();
+    data.fails("serve --listen 127.0.0.1:0 --data", "no meta.properties");
+}
+
+#[test]
+fn a_file_that_vanishes_under_a_node_is_told() {
+    let data = Data::of_segments();
+    let node = data.start(&[]);
+    fs::remove_file(data.file(3, "log")).unwrap();
+    let mut consume = Command::new(env!("CARGO_BIN_EXE_klog"));
+    let mut reader = consume.args(["-b", node.address(), "consume", "t", "-o", "3", "--timeout", "30s"]).spawn().unwrap();
+    has_said(&node, "t-0: a file of the log is gone");
+    reader.kill().and_then(|()| reader.wait()).unwrap();
+}

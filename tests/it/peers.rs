@@ -138,7 +138,7 @@ async fn a_dead_process_gives_evidence_and_a_silent_one_does_not() {
     assert!(peers.learn(id(2), &address.to_string()));
     let watching = tokio::spawn({
         let peers = peers.clone();
-        async move { peers.watch(id(2)).await }
+        async move { peers.watch(id(2), |_, _| ()).await }
     });
     let mut reach = peers.reach();
     let stream = timeout(LONG, admitted(&listener)).await.unwrap();

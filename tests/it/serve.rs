@@ -106,7 +106,43 @@ fn a_second_process_on_the_folder_is_refused() {
     let node = Node::start();
     let text = refused(&["--listen", "127.0.0.1:0", "--data", node.data().to_str().unwrap()]);
     assert!(text.contains(node.data().to_str().unwrap()), "{text}");
+    // As somebody would who takes the lock for stale.
+    fs::remove_file(node.data().join(".lock")).unwrap();
+    assert!(refused(&["--listen", "127.0.0.1:0", "--data", node.data().to_str().unwrap()]).contains("in use"));
     fill(&node, "untouched", 1);
+}
+
+#[test]
+fn a_node_that_cannot_join_says_why() {
+    let (folder, other) = (tempfile::tempdir().unwrap(), crate::trio::Port::free());
+    let port = other.address().to_string();
+    let _first = Node::open_with(
+        &folder.path().join("first"),
+        &["--internal-listen", &port, "--peers", &format!("1@{port}")],
+        ("KLOG_CLUSTER_SECRET", "one"),
+    );
+    let said = folder.path().join("said");
+    let mut second = Command::new(env!("CARGO_BIN_EXE_klog"));
+    second.args([
+        "serve",
+        "--listen",
+        "127.0.0.1:0",
+        "--internal-listen",
+        "127.0.0.1:0",
+        "--node-id",
+        "2",
+        "--peers",
+        &format!("1@{port}"),
+    ]);
+    second.arg("--data").arg(folder.path().join("second")).env("KLOG_CLUSTER_SECRET", "another");
+    let mut second = second.stdout(Stdio::null()).stderr(fs::File::create(&said).unwrap()).spawn().unwrap();
+    let has_said = std::panic::catch_unwind(|| {
+        for words in ["do not work together: the cluster secrets differ", "waits for a majority of the voters"] {
+            until(words, LONG / 4, || fs::read_to_string(&said).unwrap().contains(words).then_some(()));
+        }
+    });
+    second.kill().and_then(|()| second.wait()).unwrap();
+    has_said.unwrap();
 }
 
 /// What takes long, such as a compaction, is not waited for: whoever stops the node would kill it, or find its folder taken.

@@ -70,6 +70,15 @@ pub enum MetadataError {
         /// The folder.
         path: PathBuf,
     },
+    /// It holds partitions, and nobody knows of what node.
+    #[error(
+        "{} holds partitions and no meta.properties, which says whose they are: put it back, or write it with the lines node.id=N of the node that wrote them and cluster.id=ID (a start with a wrong one names the right one)",
+        path.display()
+    )]
+    NoOwner {
+        /// The folder.
+        path: PathBuf,
+    },
     /// The metadata were put back from a copy, or are another cluster's.
     #[error("{} was written to under newer metadata than the cluster has now: put those back (klog-quorum), or give another folder (--data)", path.display())]
     OldMetadata {
@@ -137,6 +146,9 @@ impl Metadata {
         let learns = meta.is_some() && config.cluster.as_ref().is_some_and(has_others);
         if !learns && !has_log(folder.path()) && !folder.partitions()?.is_empty() {
             return Err(MetadataError::NoMetadata { path: folder.path().to_owned() });
+        }
+        if meta.is_none() && !folder.partitions()?.is_empty() {
+            return Err(MetadataError::NoOwner { path: folder.path().to_owned() });
         }
         let fixed = fixed_settings(config);
         let settings = Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));

@@ -7,8 +7,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
+use crate::client::peer::Refused;
 use crate::log::FolderError;
-use crate::types::Offset;
+use crate::types::{BrokerId, Offset};
 use crate::wire::api::ApiKey;
 
 /// One thing to be told.
@@ -24,6 +25,12 @@ pub(super) enum Notice {
     Outdated { folder: PathBuf },
     #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
     Unregistered,
+    #[error("node {id} at {address} and this one do not work together: {why}")]
+    Refused { id: BrokerId, address: String, why: Refused },
+    #[error("the node is not ready: it waits for a majority of the voters, and for their controller to take it in{0}")]
+    Waits(String),
+    #[error("{}: a file of the log is gone, and clients are refused: start the node again, which looks at what is left", folder.display())]
+    Vanished { folder: PathBuf },
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]
@@ -72,7 +79,7 @@ pub struct Notices {
 
 #[derive(Debug, Default)]
 struct State {
-    /// There are no more than folders, files and reasons to send a client away.
+    /// There are no more than folders, files, nodes and reasons to send a client away.
     known: BTreeSet<String>,
     unsaid: Vec<String>,
 }

@@ -20,7 +20,7 @@ use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
 use super::groups::OFFSETS_TOPIC;
-use super::notices::Notices;
+use super::notices::{Notice, Notices};
 use super::partition::Partition;
 use super::replication::Replication;
 use super::txn::TRANSACTIONS_TOPIC;
@@ -226,6 +226,14 @@ impl Partitions {
     fn remove_later(&self, removals: impl IntoIterator<Item = Removal>) {
         self.removals.lock().unwrap_or_else(PoisonError::into_inner).extend(removals);
         self.removable.notify_one();
+    }
+
+    /// A partition could not be read. Clients learn no more than that; where somebody has deleted files, the operator is told.
+    pub(super) fn note_unreadable(&self, partition: &Partition, error: &std::io::Error) {
+        // That all of the folder is away is told otherwise, and passes.
+        if error.kind() == std::io::ErrorKind::NotFound && self.folder.check_in_place().is_ok() {
+            self.notices.add(&Notice::Vanished { folder: self.folder.partition(partition.tp()) });
+        }
     }
 
     /// Opens everything that the image gives to this node, and returns the partitions whose logs have lost committed records: the controller has to

@@ -173,6 +173,11 @@ impl Server {
     /// Opens the data folder, joins the cluster and begins to serve. In a cluster this takes until a majority of the voters runs.
     /// Needs a tokio runtime around it; dropping the future ends the node.
     pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
+        Server::start_watched(config, |_| ()).await
+    }
+
+    /// The same; `opened` gets the node before that waits for the others, to hear its notices meanwhile.
+    pub async fn start_watched(config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
         let (listener, address) = bind(&config.listen).await?;
         let internal = match &config.cluster {
             Some(cluster) => Some(bind(&cluster.internal_listen).await?),
@@ -186,9 +191,10 @@ impl Server {
             .map_err(|error| StartError::Failed(format!("cannot start a thread: {error}")))?;
         let reachable = reachable(&config, address, internal.as_ref().map(|(_, address)| *address));
         let for_nodes = reachable.internal.as_ref().map(|(host, port)| peers::address_text(host, *port));
-        let opened = tokio::task::spawn_blocking(move || Node::open(config, for_nodes)).await;
-        let (node, parts) = opened.expect("opening returns its errors and is not cancelled")?;
+        let opening = tokio::task::spawn_blocking(move || Node::open(config, for_nodes));
+        let (node, parts) = opening.await.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
+        opened(&node);
         let queue = quorum::start(&node, parts);
         let http_address = http.as_ref().map(|(_, address)| *address);
         let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };

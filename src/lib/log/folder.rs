@@ -128,15 +128,17 @@ pub struct DataFolder {
     shutdown: Shutdown,
     /// The disk failed to keep what it was given.
     is_failing: AtomicBool,
-    _lock: LockFile,
+    /// The folder itself, and the file that Apache Kafka looks at.
+    _locks: [LockFile; 2],
 }
 
 impl DataFolder {
     /// Takes the folder, which is made where it is missing. Nothing in it is changed before [`DataFolder::begin`].
     pub fn open(path: &Path) -> Result<DataFolder, FolderError> {
         fs::create_dir_all(path).map_err(io_at(path))?;
-        let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?;
-        let Some(lock) = lock else { return Err(FolderError::Locked { path: path.to_owned() }) };
+        let locked = || FolderError::Locked { path: path.to_owned() };
+        let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
+        let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
         let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| boot_id().is_ok_and(|now| noted.trim() == now));
         let shutdown = match path.join(CLEAN).exists() {
             true => Shutdown::Clean,
@@ -144,7 +146,7 @@ impl DataFolder {
             false => Shutdown::PowerLost,
         };
         let identity = identity_of(path).map_err(io_at(path))?;
-        Ok(DataFolder { path: path.to_owned(), identity, shutdown, is_failing: AtomicBool::new(false), _lock: lock })
+        Ok(DataFolder { path: path.to_owned(), identity, shutdown, is_failing: AtomicBool::new(false), _locks: [own, lock] })
     }
 
     /// Fails where its path does not lead to it any more: it was moved or deleted, or its volume is not mounted. Whatever is written there

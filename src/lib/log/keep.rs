@@ -98,6 +98,8 @@ impl Log {
     /// back its window and its open files. `retention`: whether it is time to look for segments that are too old or too many
     /// (`log.retention.check.interval.ms`); those below the log's start go in any case.
     pub fn housekeeping(&mut self, now: WallMs, high_watermark: Offset, retention: bool) -> Result<Housekeeping, LogError> {
+        // Where somebody has deleted the file, what is appended would be acknowledged, and never read.
+        self.poisoned |= self.appender.as_ref().is_some_and(|appender| appender.file().is_deleted());
         self.producers.settle(high_watermark);
         self.expire_producers(now);
         self.verifications.expire(now, self.config.producer_expiry_ms);

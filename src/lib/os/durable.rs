@@ -103,6 +103,13 @@ impl LockFile {
             Err(fs::TryLockError::Error(error)) => Err(error),
         }
     }
+
+    /// The same for a folder, which nobody takes for a stale lock and deletes. Where the file system locks no folders, as NFS, it holds nothing.
+    pub fn take_folder(path: &Path) -> io::Result<Option<LockFile>> {
+        let folder = File::open(path)?;
+        let is_held = matches!(folder.try_lock(), Err(fs::TryLockError::WouldBlock));
+        Ok((!is_held).then_some(LockFile { _file: folder }))
+    }
 }
 
 /// Java locks files in the older of the two ways, and neither of them sees the other: with both, a folder that Apache Kafka runs on is

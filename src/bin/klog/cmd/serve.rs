@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
-use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Notices, Server, ServerConfig, StartError};
+use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Node, Notices, Server, ServerConfig, StartError};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
 use klog::types::BrokerId;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::user::new_password;
 use crate::exit::Failure;
@@ -52,8 +52,14 @@ fn allow_descriptors() {
 async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     let mut ends = klog::cluster::Ends::new()?;
     let (id, data) = (config.node_id, config.data.clone());
+    let (opened, node) = oneshot::channel::<Arc<Node>>();
+    let early_notices = async {
+        let Ok(node) = node.await else { return std::future::pending().await };
+        tell_notices(node.partitions.notices(), talk).await
+    };
     let mut server = tokio::select! {
-        started = Server::start(config) => started.map_err(not_started)?,
+        started = Server::start_watched(config, |node| _ = opened.send(Arc::clone(node))) => started.map_err(not_started)?,
+        never = early_notices => match never {},
         // A node that waits for the others of its cluster is not to be killed for that.
         _ = ends.next() => return Ok(()),
     };
@@ -100,7 +106,7 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
         let before = std::mem::replace(&mut state, *disk.borrow_and_update());
         talk.warn(match state {
             DiskState::Full => format!("the disk of {data} is full: records are refused, or left to other nodes, until there is room"),
-            DiskState::Failing => format!("the disk of {data} failed: start the node again once it is well"),
+            DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: start the node again once it is well"),
             DiskState::Unwritable => {
                 format!("{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can")
             }

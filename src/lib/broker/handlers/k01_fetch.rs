@@ -297,6 +297,9 @@ impl Fetch {
     /// partitions few have room in it, and the others come first in a later fetch.
     fn attempt_read(&self, partition: &Partition, ask: ReadAsk, tried: &mut Tried) -> Result<ReadGot, PartitionReadError> {
         let read = partition.read(&ask);
+        if let Err(PartitionReadError::Read(ReadError::Io(error))) = &read {
+            self.cx.node.partitions.note_unreadable(partition, error);
+        }
         if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
             if self.bytes_max / 2 < tried.bytes_len + tried.on_disk_len || LOADED_PARTITIONS_MAX <= tried.on_disk.len() {
                 return partition.read(&ReadAsk { bytes_max: 0, first_batch_always: false, ..ask });

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
 
-use crate::client::peer::{Door, Gate, Lane, PeerConnection, PeerError, Secret, dial};
+use crate::client::peer::{Door, Gate, Lane, PeerConnection, PeerError, Refused, Secret, dial};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -74,6 +74,8 @@ struct Known {
     address: String,
     /// Where it is reached instead, for as long as nobody answers there.
     moved_to: Option<String>,
+    /// Why the kept connection could not be made the last time.
+    trouble: Option<String>,
     /// Which process of it was reached last.
     incarnation: Uuid,
     /// Rung when the node itself has called, so that it is called back at once.
@@ -257,8 +259,17 @@ impl Peers {
         open.as_ref().ok_or(PeerError::Ended)?.post(version, request)
     }
 
-    /// Keeps the connection to one node until the node is forgotten.
-    pub async fn watch(&self, to: BrokerId) {
+    /// Why there is no kept connection to a node, in words; `None` where there is one.
+    pub fn trouble(&self, id: BrokerId) -> Option<String> {
+        let why = match self.known().get(&id) {
+            Some(known) => known.trouble.clone().unwrap_or_else(|| PeerError::TimedOut.to_string()),
+            None => "its address is not known (--peers)".to_owned(),
+        };
+        (!self.reach.borrow().connected.contains(&id)).then_some(why)
+    }
+
+    /// Keeps the connection to one node until the node is forgotten. `refused` hears of each handshake that fails, and at which address.
+    pub async fn watch(&self, to: BrokerId, refused: impl Fn(&str, Refused)) {
         let mut rest = RETRY_FIRST;
         let Ok((_, called)) = self.address(to) else { return };
         // One that was forgotten and is known anew has another watch.
@@ -276,6 +287,9 @@ impl Peers {
                 self.redirect(to, None);
                 self.set_reach(|reach| dialed.is_err() && reach.connected.remove(&to));
             }
+            if let Some(known) = self.known().get_mut(&to) {
+                known.trouble = dialed.as_ref().err().map(PeerError::to_string);
+            }
             match dialed {
                 Ok(connection) => {
                     let since = Instant::now();
@@ -287,6 +301,7 @@ impl Peers {
                     }
                 }
                 Err(error) if error.nobody_listens() => self.set_reach(|reach| reach.dead.insert(to)),
+                Err(PeerError::Refused(why)) => refused(&address, why),
                 Err(_) => (),
             }
             tokio::select! {

@@ -1,6 +1,7 @@
 //! How this node comes into the cluster and leaves it: registered, caught up, opened, unfenced; then reporting; at last giving its leaders away.
 //! Owns the order of these; must never decide who leads.
 
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -27,6 +28,8 @@ use super::driver::Ask as DriverAsk;
 const EPOCH_FILE: &str = "klog-broker-epoch";
 /// How long a node rests before it asks the same again.
 const AGAIN: Duration = Duration::from_millis(50);
+/// After so long without a registration the operator is told.
+const WAITING_TOLD_AFTER: Duration = Duration::from_secs(5);
 /// In how many steps the length of a session is counted.
 const SESSION_STEPS: u32 = 10;
 /// How long a leaving node waits for others to lead what it led, and for another controller.
@@ -51,7 +54,10 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
         internal: reachable.internal,
         rack: node.config.settings.get("broker.rack").cloned(),
     };
-    let life = register(node, &registration).await;
+    let life = tokio::select! {
+        life = register(node, &registration) => life,
+        never = tell_waiting(node) => match never {},
+    };
     // Epochs only rise. Metadata that do not reach as far as this folder lack topics that it has, and these would be taken for deleted ones.
     if read_epoch(node).is_some_and(|noted| life.epoch <= noted) {
         return Err(MetadataError::OldMetadata { path: node.folder.path().to_owned() }.into());
@@ -81,6 +87,20 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
             Ok(BeatAnswer::Known { .. } | BeatAnswer::Stale) | Err(_) => tokio::time::sleep(AGAIN).await,
         }
     }
+}
+
+/// Says once whom a node waits for: it would else look like one that hangs.
+async fn tell_waiting(node: &Node) -> Infallible {
+    tokio::time::sleep(WAITING_TOLD_AFTER).await;
+    // One that joins knows them from its settings alone.
+    let mut others = node.quorum.roles.members().voters;
+    others.extend(node.config.cluster.iter().flat_map(|cluster| cluster.voters.keys()));
+    others.remove(&node.id());
+    if !others.is_empty() {
+        let troubles = others.into_iter().filter_map(|id| Some(format!("; node {id}: {}", node.peers.trouble(id)?)));
+        node.partitions.notices().add(&Notice::Waits(troubles.collect()));
+    }
+    std::future::pending().await
 }
 
 /// What is left of the logs that this node wrote before.

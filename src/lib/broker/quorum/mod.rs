@@ -37,6 +37,7 @@ use crate::raft::{LOG_FILE, Quorum, QuorumConfig, RaftError, Status};
 use crate::types::{BrokerEpoch, BrokerId, Uuid, limits};
 
 use super::node::Node;
+use super::notices::Notice;
 use super::peers::address_text;
 use super::server::{ServerConfig, StartError};
 use applier::{Applier, ApplierInbox};
@@ -248,8 +249,12 @@ pub async fn follow_members(node: Arc<Node>) {
         drop(image);
         for (&id, address) in &addresses {
             if node.peers.learn(id, address) {
-                let peers = node.peers.clone();
-                watched.spawn(async move { peers.watch(id).await });
+                let node = node.clone();
+                watched.spawn(async move {
+                    let tell =
+                        |address: &str, why| node.partitions.notices().add(&Notice::Refused { id, address: address.to_owned(), why });
+                    node.peers.watch(id, tell).await;
+                });
             }
         }
         // One that was unregistered may still have to vote for its own going.

@@ -413,3 +413,13 @@ fn a_file_that_was_exchanged_for_a_shorter_one_is_not_used() {
     std::fs::remove_file(&path).expect("removes");
     assert!(is_refused() && !path.exists());
 }
+
+#[test]
+fn appends_to_a_file_that_was_deleted_come_to_an_end() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+    std::fs::remove_file(folder.path().join("t-0/00000000000000000000.log")).expect("removes");
+    log.housekeeping(NOW, log.end(), false).expect("keeps house");
+    assert!(matches!(log.append_as_leader(&batch(&[b"b"], NOW.0), epoch(0), NOW), Err(AppendError::Poisoned)));
+}
