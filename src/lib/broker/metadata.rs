@@ -72,7 +72,7 @@ pub enum MetadataError {
     },
     /// It holds partitions, and nobody knows of what node.
     #[error(
-        "{} holds partitions and no meta.properties, which says whose they are: put it back, or write it with the lines node.id=N of the node that wrote them and cluster.id=ID (a start with a wrong one names the right one)",
+        "{} holds partitions and no meta.properties, which says whose they are: put it back, or write its lines cluster.id=ID (a start with a wrong one names the right one) and node.id=N (nothing checks that: with another node's number, partitions are deleted)",
         path.display()
     )]
     NoOwner {

@@ -12,6 +12,9 @@ use crate::log::FolderError;
 use crate::types::{BrokerId, Offset};
 use crate::wire::api::ApiKey;
 
+/// Empty nodes that are a majority found a cluster of their own.
+const TWO_CLUSTERS: &str = "; nodes join one that has data where they are started after it, with empty folders";
+
 /// One thing to be told.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Notice {
@@ -25,7 +28,7 @@ pub(super) enum Notice {
     Outdated { folder: PathBuf },
     #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
     Unregistered,
-    #[error("node {id} at {address} and this one do not work together: {why}")]
+    #[error("node {id} at {address} and this one do not work together: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]
     Refused { id: BrokerId, address: String, why: Refused },
     #[error("the node is not ready: it waits for a majority of the voters, and for their controller to take it in{0}")]
     Waits(String),

@@ -104,7 +104,9 @@ fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted, remo
         return has_died && is_removed;
     }
     let now = image.topic(found.tp.topic.as_str());
-    let has_gone = is_removed || now.is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+    let same = now.filter(|topic| found.topic_id.is_none_or(|id| id == topic.id)).and_then(|topic| topic.partition(found.tp.partition));
+    // A partition of one replica is hardly moved while its node is away, and this may be that replica, in the wrong node's hands.
+    let has_gone = is_removed || same.is_some_and(|partition| 1 < partition.replicas.len());
     // Notes know a name alone, which may be that of the topic that has it now. Only a clean stop has noted the newest partitions, too.
     if noted.marks.contains_key(&found.tp) { has_gone || now.is_none() } else { has_died && has_gone }
 }

@@ -265,3 +265,14 @@ fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over(
         assert_eq!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")), is_kept);
     }
 }
+
+/// An only replica moves while its node runs. More likely this is the folder of the node that has the partition.
+#[test]
+fn the_folder_of_an_only_replica_that_is_elsewhere_is_not_deleted() {
+    let (folder, mut image, partitions) = filled();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    let elsewhere = controller::Partition { replicas: vec![BrokerId::new(2).expect("not negative")], ..controller::Partition::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: elsewhere });
+    assert!(start(folder.path(), &image).notices().take().iter().any(|notice| notice.contains("-stray")));
+}
