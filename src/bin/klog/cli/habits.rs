@@ -50,5 +50,5 @@ pub(super) fn of_kcat(error: &clap::Error) -> Option<String> {
         "-Q" => "topic offsets",
         _ => return None,
     };
-    Some(format!("klog {verb} does what kcat {flag} does"))
+    Some(format!("klog {verb} does what kcat {flag} does, and needs no such flag"))
 }

@@ -18,7 +18,8 @@ pub const VERB: Verb = Verb {
            A field without a size ends where the text after it in the format begins. A record that does not fit is told, and the next ones \
            are read where the format has no sizes and ends in text of its own.\n\n\
            A record of -J or -f goes to the partition that it names, unless -p or --partitioner is given. A topic that \
-           this run made gets the partitions that records name, unless --create=P says how many it has.\n\n\
+           this run made gets the partitions that records name, up to 1,000, unless --create=P says how many it has or a key has \
+           chosen its partition before.\n\n\
            With --txn all of the input is one transaction. Readers of committed records, as klog consume is one, see it whole at its end, \
            or never: a record that cannot be stored, broken input or a signal aborts it. One transactional id has one writer; a new one \
            ends what the last one left open.",

@@ -147,6 +147,9 @@ impl<'a> Sink<'a> {
             timestamp: if self.times_shown { Some(self.outcome.time_of(number, timestamp)) } else { timestamp },
             partition,
         };
+        if partition.is_none() && record.key.is_some() {
+            self.writers.note_hashed();
+        }
         let topic = self.options.topic.as_ref().map(TopicName::as_str).or(parsed.topic.as_deref());
         let writer = match (&mut self.only, topic) {
             (Some(writer), _) => Ok(writer),
@@ -279,6 +282,7 @@ impl<'a> Sink<'a> {
 
     /// Waits for every outcome.
     pub fn close(mut self) -> anyhow::Result<()> {
+        self.writers.tell_grown();
         self.session.wait(self.producer.close())?;
         let flushed = self.tee.as_mut().map_or(Ok(()), Write::flush);
         Ok(to_onlooker(&mut self.tee, flushed)?)

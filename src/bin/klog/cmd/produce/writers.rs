@@ -1,7 +1,7 @@
 //! The topics that records go to: found, made where that is asked for, and not waited for with each record where they are missing.
 //! It must never know records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use klog::client::{Client, ClientError, ErrorCode, NewTopic, Producer, TopicWriter};
@@ -16,6 +16,8 @@ use crate::session::Session;
 const MADE_WITHIN: Duration = Duration::from_secs(4);
 /// After so long a topic that could not be opened is looked for again: somebody may have made it.
 const AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// No topic is given more partitions unasked: a larger number is more likely from the wrong column, and there is no way back.
+const GROWN_MAX: i32 = 1000;
 
 /// Opens topics, and keeps a writer for each that a record named.
 pub struct Writers<'a> {
@@ -25,8 +27,10 @@ pub struct Writers<'a> {
     named: BTreeMap<String, TopicWriter>,
     /// Why others could not be opened, and since when.
     missing: BTreeMap<String, (Instant, String)>,
-    /// Topics that were made for this input, with as many partitions as the cluster gives any.
-    growing: BTreeSet<TopicName>,
+    /// Topics that were made for this input, with as many partitions as the cluster gives any, and how many they were given since.
+    growing: BTreeMap<TopicName, Option<i32>>,
+    /// Whether a key has chosen its partition: with more of them it would choose another.
+    has_hashed: bool,
 }
 
 impl<'a> Writers<'a> {
@@ -38,7 +42,8 @@ impl<'a> Writers<'a> {
             talk,
             named: BTreeMap::new(),
             missing: BTreeMap::new(),
-            growing: BTreeSet::new(),
+            growing: BTreeMap::new(),
+            has_hashed: false,
         }
     }
 
@@ -106,12 +111,15 @@ impl<'a> Writers<'a> {
     /// It may be a mistyped name.
     fn made(&mut self, topic: &TopicName) {
         self.talk.note(format!("topic {topic} was created"));
-        self.growing.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| topic.clone()));
+        self.growing.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| (topic.clone(), None)));
     }
 
     /// Gives a topic that was made for this input a partition that a record names. Returns whether its writers have that now.
     pub fn grow(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
         let (client, count) = (&self.session.client, tp.partition.get().saturating_add(1));
+        if self.has_hashed || GROWN_MAX < count || !self.growing.contains_key(&tp.topic) {
+            return false;
+        }
         let growing = async {
             match client.admin().create_partitions(&tp.topic, count, &[], false).await {
                 // Somebody else was quicker.
@@ -121,11 +129,26 @@ impl<'a> Writers<'a> {
             client.topic_made(&tp.topic, count.unsigned_abs() as usize).await?;
             producer.topic(&tp.topic).await
         };
-        let is_grown = self.growing.contains(&tp.topic) && self.session.wait(growing).is_ok();
-        if !is_grown {
-            self.growing.remove(&tp.topic);
+        match self.session.wait(growing) {
+            Ok(_) => self.growing.insert(tp.topic.clone(), Some(count)).is_some(),
+            Err(error) => {
+                self.talk.warn(format!("topic {} gets no more partitions: {error}", tp.topic));
+                self.growing.remove(&tp.topic);
+                false
+            }
         }
-        is_grown
+    }
+
+    /// A record goes where its key leads.
+    pub fn note_hashed(&mut self) {
+        self.has_hashed = true;
+    }
+
+    /// Says which topics have grown. The input cannot tell of partitions without records behind those.
+    pub fn tell_grown(&self) {
+        for (topic, count) in self.growing.iter().filter_map(|(topic, count)| Some((topic, (*count)?))) {
+            self.talk.note(format!("topic {topic} has {count} partitions now, as far as the input names them: --create=N says how many"));
+        }
     }
 }
 
