@@ -13,7 +13,7 @@ use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestPartitionData, ResponseCurrentLeader, ResponseNodeEndpoint, ResponsePartitionResponse,
-    ResponseRecordError, ResponseTopic,
+    ResponseRecordError, ResponseTopic, ZSTD_VERSION,
 };
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, ProducerStamp};
@@ -28,8 +28,6 @@ use super::super::to_wire;
 use super::super::txn::InTxn;
 use super::{elsewhere, leader_endpoints};
 
-/// First version that may carry zstd (KIP-110).
-const ZSTD_VERSION: i16 = 7;
 /// First version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
 /// First version whose clients take TRANSACTION_ABORTABLE (KIP-890).

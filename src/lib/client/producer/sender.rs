@@ -19,7 +19,7 @@ use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
 use crate::client::{Acks, Client, ClientError, Codec, Target, Topics, backoff, lock};
 use crate::types::{BrokerId, TopicName, TopicPartition, Uuid};
-use crate::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData};
+use crate::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::codec::Records;
 
@@ -34,8 +34,6 @@ const LINGER_MAX: Duration = Duration::from_millis(100);
 /// Bytes of batches that close a request: what one takes is answered before a slow link, or a quota, makes its broker look silent. A larger
 /// batch travels alone.
 const REQUEST_BYTES: usize = 1 << 20;
-/// The first version of Produce that may carry zstd.
-const ZSTD_FROM: i16 = 7;
 /// How long records wait for a topic that the cluster says it does not have.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 /// How long records wait for their partition's leader before somebody is told. Most elections are over by then.
@@ -454,7 +452,7 @@ impl Sender {
     /// A broker from before zstd (KIP-110) has no word for why it cannot read the batch.
     fn takes_codec(&self, connection: &Connection) -> Result<(), ClientError> {
         let is_zstd = matches!(self.accumulator.config.compression, Codec::Zstd(_));
-        if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_FROM {
+        if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_VERSION {
             return Err(connection.lacks("zstd (Kafka 2.1 does)".to_owned()));
         }
         Ok(())

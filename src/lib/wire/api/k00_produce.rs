@@ -4,6 +4,9 @@
 use crate::types::Uuid;
 use crate::wire::codec::{Records, message};
 
+/// The first version that may carry zstd (KIP-110).
+pub const ZSTD_VERSION: i16 = 7;
+
 message! {
     /// Request of key 0, versions 3-13.
     ProduceRequest {
