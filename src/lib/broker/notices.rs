@@ -32,7 +32,7 @@ pub(super) enum Notice {
     Refused { id: BrokerId, address: String, why: Refused },
     #[error("the node is not ready: it waits for a majority of the voters, and for their controller to take it in{0}")]
     Waits(String),
-    #[error("{}: a file of the log is gone, and clients are refused: start the node again, which looks at what is left", folder.display())]
+    #[error("{}: a file of the log is gone, and readers are refused: put it back. A start makes indexes again, but passes over a missing segment", folder.display())]
     Vanished { folder: PathBuf },
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
