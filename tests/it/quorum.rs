@@ -207,6 +207,22 @@ async fn a_node_that_was_away_catches_up_from_a_snapshot_and_a_fourth_joins() {
     nodes.stop_all().await;
 }
 
+/// The two empty nodes are a majority of those that their settings name, and hear nothing from a quorum whose members they are not.
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_nodes_found_no_cluster_beside_one_that_has_data() {
+    let mut nodes = Nodes::prepare(3, &["controller.quorum.election.timeout.ms=500"], "127.0.0.1");
+    nodes.open_alone(3).await;
+    nodes.server(3).node().create_on_demand(&["old"]).await.unwrap();
+    nodes.stop(3).await;
+    nodes.open(3).await;
+    nodes.begin(1..=2).await;
+    for number in 1..=2 {
+        assert!(nodes.server(number).node().image().topic("old").is_some(), "node {number} is in a cluster of its own");
+    }
+    until_voters(&nodes, 1, &[1, 2, 3]).await;
+    nodes.stop_all().await;
+}
+
 /// Its own log says that it votes, and nobody who leads speaks to it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_was_struck_off_while_it_was_away_comes_back() {

@@ -161,6 +161,12 @@ impl Nodes {
         self.voters = known;
     }
 
+    /// Starts a node on its folder as one that knows of no others.
+    pub async fn open_alone(&mut self, number: i32) {
+        let config = ServerConfig { cluster: None, ..self.config(number, "127.0.0.1:0".to_owned(), String::new()) };
+        self.servers.insert(number, Server::start(config).await.unwrap());
+    }
+
     /// Stops a node, takes all that it has kept, and starts it again.
     pub async fn replace_disk(&mut self, number: i32) {
         self.stop(number).await;

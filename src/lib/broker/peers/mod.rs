@@ -41,6 +41,8 @@ pub struct Reach {
     pub connected: BTreeSet<BrokerId>,
     /// Those whose process is known to have ended, and who were not heard of since.
     pub dead: BTreeSet<BrokerId>,
+    /// Whether one was reached that belongs to a cluster already.
+    pub is_founded: bool,
 }
 
 /// A node that keeps a connection to this one, and where it says that it listens.
@@ -241,6 +243,7 @@ impl Peers {
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = met.incarnation;
         }
+        self.set_reach(|reach| met.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true));
         Ok(PeerConnection::over(met.stream, to, self.faults.gate(to)))
     }
 

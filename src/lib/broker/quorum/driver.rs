@@ -225,11 +225,16 @@ impl Driver {
         for gone in reach.dead.difference(&memory.dead) {
             self.quorum.peer_gone(*gone);
         }
-        // Nodes that start together need not wait for a timeout: as soon as a majority can hear each other, the first of them asks.
+        if reach.is_founded {
+            self.quorum.cluster_exists();
+        }
+        // Nodes that start together need not wait for a timeout: as soon as a majority can hear each other, the first of them asks. To found a
+        // cluster so soon takes all of them, for the one that is late may have one.
         let status = self.quorum.status();
         let heard: BTreeSet<BrokerId> =
             status.voters.iter().copied().filter(|voter| *voter == self.me || reach.connected.contains(voter)).collect();
-        if !memory.led && status.voters.len() < heard.len() * 2 && heard.first() == Some(&self.me) && status.leader.is_none() {
+        let needed = if self.quorum.would_found() { status.voters.len() } else { status.voters.len() / 2 + 1 };
+        if !memory.led && needed <= heard.len() && heard.first() == Some(&self.me) && status.leader.is_none() {
             self.quorum.campaign();
         }
         memory.dead = reach.dead;

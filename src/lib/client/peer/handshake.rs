@@ -115,6 +115,8 @@ pub struct Met {
     pub stream: TcpStream,
     /// Names the process among all that were that node.
     pub incarnation: Uuid,
+    /// Its cluster; [`Uuid::ZERO`] while it knows none.
+    pub cluster: Uuid,
 }
 
 /// Connects to a node and proves who we are. There is no deadline here: a paused node answers when it runs again.
@@ -149,7 +151,7 @@ pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Resul
         return Err(Refused::Node.into());
     }
     check_cluster(door.cluster, listener.cluster)?;
-    Ok(Met { stream, incarnation: listener.incarnation })
+    Ok(Met { stream, incarnation: listener.incarnation, cluster: listener.cluster })
 }
 
 /// Lets the other side of a connection prove who it is. The caller sets a deadline: a stranger may say nothing for ever.

@@ -21,6 +21,17 @@ impl<D: Disk> Quorum<D> {
         self.node.store().kept().newcomer
     }
 
+    /// Takes evidence that there is a cluster already, so that this node founds none. A quorum says nothing to those who are not its members yet,
+    /// whatever their own settings make of them.
+    pub fn cluster_exists(&mut self) {
+        self.founded = true;
+    }
+
+    /// Whether this node would found a cluster by campaigning now.
+    pub fn would_found(&self) -> bool {
+        self.is_newcomer() && !self.founded
+    }
+
     /// What a newcomer does otherwise than a voter that remembers; false where there is no difference. Newcomers among themselves elect, or no
     /// cluster would ever begin; not where one has heard of a cluster.
     pub(super) fn takes_as_newcomer(&mut self, m: &Said) -> bool {
