@@ -1,6 +1,6 @@
 //! The data folder: its lock, who it belongs to, how the last run ended, and the offsets noted for all partitions. Files are Kafka's but for
-//! `klog-boot`, which names the run of the machine that last wrote here, and `klog-opening`, which is there while a process opens the logs and has
-//! its number. Must never know what is inside a partition's folder.
+//! `klog-boot`, which names the run of the machine that last wrote here and the folder itself, and `klog-opening`, which is there while a process
+//! opens the logs and has its number. Must never know what is inside a partition's folder.
 //!
 //! `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint`: a line `0` (version), a line with
 //! the number of entries, then a line `TOPIC PARTITION OFFSET` for each.
@@ -12,6 +12,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::UNIX_EPOCH;
 
 use super::Removal;
 use crate::os::{LockFile, boot_id, even_if_full, replace_file, sync_all, sync_folder, write_file};
@@ -33,7 +34,7 @@ pub enum Shutdown {
     Clean,
     /// The process ended as it stood, and the machine has run on since: nothing that was written is lost.
     ProcessDied,
-    /// Anything may be missing that was not synced.
+    /// Anything may be missing that was not synced. So it is with a copy of a folder that was not closed.
     PowerLost,
 }
 
@@ -82,6 +83,15 @@ fn io_at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
 
 fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
     fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))
+}
+
+/// What `klog-boot` says while neither the machine nor the folder is another one. The number of a folder that was removed is given out again, so its
+/// birth counts too, where the file system knows it.
+fn boot_note(path: &Path) -> Result<String, FolderError> {
+    let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
+    let folder = fs::metadata(path).map_err(io_at(path))?;
+    let born = folder.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Ok(format!("{boot} {} {}", folder.ino(), born.as_nanos()))
 }
 
 /// One of the four checkpoint files.
@@ -139,7 +149,7 @@ impl DataFolder {
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
-        let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| boot_id().is_ok_and(|now| noted.trim() == now));
+        let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| boot_note(path).is_ok_and(|now| noted.trim() == now));
         let shutdown = match path.join(CLEAN).exists() {
             true => Shutdown::Clean,
             false if same_boot() => Shutdown::ProcessDied,
@@ -225,7 +235,7 @@ impl DataFolder {
     /// The last run's mark goes, this run's comes: to be called when all logs are open, before the first append. Until then a process that
     /// dies leaves the folder as it found it, so that the next start recovers as much as this one.
     pub fn begin(&self) -> Result<(), FolderError> {
-        let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
+        let boot = boot_note(&self.path)?;
         let path = self.path.join(BOOT);
         even_if_full(write_file, &path, boot.as_bytes()).map_err(io_at(&path))?;
         let _ = fs::remove_file(self.path.join(OPENING));
@@ -356,6 +366,18 @@ mod tests {
         assert!(folder.is_failing());
         drop(folder);
         assert_eq!(start().shutdown(), Shutdown::PowerLost);
+    }
+
+    /// It may be older than what the node has acknowledged since, and its files are of different moments.
+    #[test]
+    fn a_copy_of_a_folder_in_use_vouches_for_nothing() {
+        let parent = tempfile::tempdir().expect("a folder");
+        let [data, copy, moved] = ["data", "copy", "moved"].map(|name| parent.path().join(name));
+        DataFolder::open(&data).and_then(|folder| folder.begin()).expect("begins");
+        fs::create_dir(&copy).and_then(|()| fs::copy(data.join(BOOT), copy.join(BOOT))).expect("copies");
+        fs::rename(&data, &moved).and_then(|()| fs::rename(&copy, &data)).expect("renames");
+        let shutdowns = [data, moved].map(|path| DataFolder::open(&path).expect("opens").shutdown());
+        assert_eq!(shutdowns, [Shutdown::PowerLost, Shutdown::ProcessDied]);
     }
 
     #[test]
