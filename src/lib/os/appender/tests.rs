@@ -1,0 +1,248 @@
+//! Appends through windows and past them, padding, and what is left of both when a file is cut or closed.
+
+use super::*;
+
+fn content(file: &LogFile, bytes_len: u64) -> Vec<u8> {
+    let mut bytes = vec![0; usize::try_from(bytes_len).expect("small")];
+    file.read_at(0, &mut bytes).expect("reads");
+    bytes
+}
+
+fn appender(folder: &tempfile::TempDir) -> Appender {
+    appender_upto(folder, 1 << 30)
+}
+
+fn appender_upto(folder: &tempfile::TempDir, bytes_max: u64) -> Appender {
+    Appender::new(Arc::new(LogFile::open(&folder.path().join("a")).expect("opens")), 0, bytes_max)
+}
+
+#[test]
+fn maps_and_writes_meet_in_one_file() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    let mut want = Vec::new();
+    for round in 0u32..3000 {
+        let len = [1, 100, 5000, 70_000, 200_000][(round % 5) as usize] / (1 + round as usize % 7);
+        let part: Vec<u8> = (0..len).map(|i| (i as u32 ^ round) as u8).collect();
+        appender.append(&[&part[..len / 3], &part[len / 3..]]).expect("appends");
+        want.extend_from_slice(&part);
+        if let Some(job) = appender.prefault_job() {
+            job.run();
+        }
+        if round % 501 == 500 {
+            appender.cut_tail().expect("cuts");
+            assert_eq!(appender.file().bytes_len().expect("a length"), want.len() as u64);
+        }
+    }
+    assert!(appender.has_window());
+    assert_eq!(appender.end(), want.len() as u64);
+    assert_eq!(content(appender.file(), appender.end()), want);
+}
+
+/// Appends until there is a job to do.
+fn busy(appender: &mut Appender) -> PrefaultJob {
+    loop {
+        appender.append(&[&[7; 10_000]]).expect("appends");
+        if let Some(job) = appender.prefault_job() {
+            return job;
+        }
+    }
+}
+
+#[test]
+fn a_job_that_comes_after_a_cut_does_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    let job = busy(&mut appender);
+    appender.cut_tail().expect("cuts");
+    job.run();
+    assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
+    let made = busy(&mut appender);
+    made.run();
+    appender.cut_tail().expect("cuts");
+    assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
+    assert!(!appender.has_window());
+    assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+}
+
+#[test]
+fn a_job_that_comes_too_late_writes_over_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for large in [false, true] {
+        let mut appender = appender(&folder);
+        let job = busy(&mut appender);
+        for _ in 0..1000 {
+            appender.append(if large { &[&[7; PWRITE_BYTES_MIN]] } else { &[&[7; 10_000]] }).expect("appends");
+        }
+        job.run();
+        assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+    }
+}
+
+#[test]
+fn jobs_beside_appends_write_over_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    let mut want = Vec::new();
+    std::thread::scope(|scope| {
+        for round in 0u32..4000 {
+            let len = [20_000, 9_000, 60_000, 12_345, if round % 200 == 3 { 200_000 } else { 1 }][(round % 5) as usize];
+            let part = vec![round as u8 | 1; len];
+            appender.append(&[&part[..7.min(len)], &part[7.min(len)..]]).expect("appends");
+            want.extend_from_slice(&part);
+            if let Some(job) = appender.prefault_job() {
+                scope.spawn(move || job.run());
+            }
+            if round % 1501 == 1500 {
+                appender.cut_tail().expect("cuts");
+                assert_eq!(appender.file().bytes_len().expect("a length"), want.len() as u64);
+            }
+        }
+    });
+    assert!(content(appender.file(), appender.end()) == want, "no byte differs");
+}
+
+#[test]
+fn a_dropped_appender_leaves_no_job_behind() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    let job = busy(&mut appender);
+    let file = Arc::clone(appender.file());
+    let before = file.bytes_len().expect("a length");
+    drop(appender);
+    job.run();
+    assert_eq!(file.bytes_len().expect("a length"), before);
+}
+
+#[test]
+fn each_byte_is_handed_to_the_disk_once() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    let (mut handed, mut calls) = (0, 0);
+    for _ in 0..2000 {
+        appender.append(&[&[7; 10_000]]).expect("appends");
+        if let Some(job) = appender.write_back() {
+            assert_eq!(job.from, handed);
+            handed += job.bytes_len;
+            calls += 1;
+            assert!(handed <= appender.end() && handed % RUN_BYTES == 0);
+            job.run();
+        }
+    }
+    assert!(appender.end() - handed < WRITTEN_BACK_BYTES_MIN + RUN_BYTES);
+    assert!(0 < calls && calls <= appender.end() / WRITTEN_BACK_BYTES_MIN);
+    appender.truncate(3).expect("cuts");
+    assert!(appender.write_back().is_none());
+    for _ in 0..300 {
+        appender.append(&[&[8; 10_000]]).expect("appends");
+    }
+    assert_eq!(appender.write_back().map(|job| job.from), Some(3), "what was written anew goes again");
+}
+
+#[test]
+fn a_file_that_fills_fast_is_written_back_when_it_rests() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender_upto(&folder, 40_000_000);
+    let mut grow = |bytes_len| {
+        appender.append(&[&vec![7; bytes_len]]).expect("appends");
+        appender.write_back().map(|job| job.bytes_len)
+    };
+    assert_eq!(grow(4_000_000), None, "nobody knows how fast it fills");
+    assert!(grow(4_000_000).is_some_and(|bytes_len| 7_000_000 < bytes_len));
+    assert_eq!(grow(16_000_000), None, "full after one more call");
+    assert!(grow(0).is_some_and(|bytes_len| 15_000_000 < bytes_len));
+}
+
+#[test]
+fn a_full_file_has_no_tail() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let bytes_max = 20_000_000;
+    let mut appender = appender_upto(&folder, bytes_max);
+    while appender.end() + 10_000 <= bytes_max {
+        appender.append(&[&[7; 10_000]]).expect("appends");
+        if let Some(job) = appender.prefault_job() {
+            job.run();
+        }
+    }
+    assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
+    assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+}
+
+#[test]
+fn a_file_that_is_copied_on_write_has_no_window() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    (appender.has_windows, appender.pads_from) = (false, None);
+    for _ in 0..1000 {
+        appender.append(&[&[7; 10_000]]).expect("appends");
+        assert!(!appender.has_window() && appender.prefault_job().is_none());
+    }
+    assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
+    assert_eq!(content(appender.file(), appender.end()), vec![7; 10_000_000]);
+}
+
+#[test]
+fn a_file_that_has_all_its_space_gives_back_what_it_does_not_need() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender_upto(&folder, 40_000_000);
+    appender.append(&[&[7; 1000]]).expect("appends");
+    let much = crate::os::disk_space(folder.path()).expect("a disk").bytes_usable / 4;
+    assert!(!appender.file().allocate_whole(1000, FullLen { bytes_min: much, bytes_max: much }));
+    assert_eq!(appender.file().bytes_len().expect("a length"), 1000, "others need the disk");
+    appender.reserve_whole(FullLen { bytes_min: 39_000_000, bytes_max: 40_000_000 });
+    assert_eq!(appender.file().bytes_len().expect("a length"), 39_000_000);
+    for _ in 0..100 {
+        appender.append(&[&[7; 100_000]]).expect("appends");
+    }
+    appender.cut_tail().expect("cuts");
+    assert_eq!(appender.file().bytes_len().expect("a length"), 10_001_000);
+    assert_eq!(content(appender.file(), appender.end()), vec![7; 10_001_000]);
+}
+
+#[test]
+fn single_appends_between_others_open_no_window() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    for _ in 0..100 {
+        appender.reserve(20_000).expect("there is room");
+        appender.append_reserved(&[&[7; 20_000]]).expect("appends");
+        appender.append(&[&[7; 10_000]]).expect("appends");
+        assert!(!appender.has_window());
+    }
+    assert_eq!(content(appender.file(), appender.end()), vec![7; 3_000_000]);
+}
+
+#[test]
+fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
+    const BYTES_MAX: u64 = 20_000_000;
+    for bytes_len in [15_561, 100_000, 3_000_001] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut appender = appender_upto(&folder, BYTES_MAX);
+        appender.pads_from = Some(UNPADDED_BYTES);
+        let (mut want, mut padded_count) = (Vec::new(), 0);
+        for round in 0..BYTES_MAX / bytes_len as u64 {
+            let (part, began) = (vec![round as u8 | 1; bytes_len], appender.end());
+            appender.append_reserved(&[&part[..16], &part[16..]]).expect("appends");
+            want.extend_from_slice(&part);
+            let file_len = appender.file().bytes_len().expect("a length");
+            assert!(file_len == appender.end() || (UNPADDED_BYTES <= began && file_len == appender.end().next_multiple_of(FOLIO_BYTES)));
+            padded_count += u32::from(appender.end() < file_len);
+        }
+        assert!(0 < padded_count, "{bytes_len}");
+        assert_eq!(appender.file().bytes_len().expect("a length"), appender.end(), "a full file has no tail");
+        assert!(content(appender.file(), appender.end()) == want, "no byte differs");
+        // After a cut it has to be busy again.
+        appender.truncate(3_000_000).expect("cuts");
+        appender.append_reserved(&[&[7; 1000]]).expect("appends");
+        assert_eq!(appender.file().bytes_len().expect("a length"), 3_001_000);
+    }
+}
+
+#[test]
+fn a_cold_file_has_no_window() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut appender = appender(&folder);
+    appender.append(&[b"one"]).expect("appends");
+    assert!(!appender.has_window());
+    assert_eq!(appender.file().bytes_len().expect("a length"), 3);
+}
