@@ -28,7 +28,7 @@ impl Partitions {
             } else if is_given {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
                 self.notices.add(&Notice::Outdated { folder: found.folder });
-            } else if was_deleted(&found, image, noted, removed) {
+            } else if Unserved::of(&found, image, noted, removed).was_deleted() {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
@@ -95,18 +95,81 @@ pub(super) struct Sorted {
     pub(super) missing: BTreeSet<TopicPartition>,
 }
 
-/// Whether a folder that is not to be served was a partition here, which went while the node was away. Any other is somebody's copy, or the
-/// sign of an accident. `removed` are topics that are known to be deleted.
-fn was_deleted(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &BTreeSet<TopicId>) -> bool {
-    let (has_died, is_removed) = (noted.shutdown != Shutdown::Clean, found.topic_id.is_some_and(|id| removed.contains(&id)));
-    // Nobody deletes anything while the only node is away, but it may have died amid that.
-    if image.brokers().len() == 1 {
-        return has_died && is_removed;
+/// What is known of a folder that is not to be served.
+#[derive(Clone, Copy, Debug)]
+struct Unserved {
+    /// Whether this is the cluster's only node.
+    is_alone: bool,
+    /// Whether the last run ended without noting all that it had.
+    has_died: bool,
+    /// Whether the last run noted a partition of its name.
+    is_noted: bool,
+    partition: Now,
+}
+
+/// What the metadata say of the partition that a folder has the name and the topic's id of.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Now {
+    /// The deletion of its topic was read.
+    Deleted,
+    /// It has several replicas, on other nodes.
+    Moved,
+    /// No topic has its name.
+    Nameless,
+    /// The name is another topic's, the topic has no such partition, or its only replica is elsewhere. That is hardly moved while its node is away,
+    /// and this may be it, in the wrong node's hands.
+    Odd,
+}
+
+impl Unserved {
+    /// `removed` are topics that are known to be deleted.
+    fn of(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &BTreeSet<TopicId>) -> Unserved {
+        let named = image.topic(found.tp.topic.as_str());
+        let same = named.filter(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+        let partition = match same.and_then(|topic| topic.partition(found.tp.partition)) {
+            _ if found.topic_id.is_some_and(|id| removed.contains(&id)) => Now::Deleted,
+            Some(partition) if 1 < partition.replicas.len() => Now::Moved,
+            None if named.is_none() => Now::Nameless,
+            Some(_) | None => Now::Odd,
+        };
+        let (is_alone, has_died) = (image.brokers().len() == 1, noted.shutdown != Shutdown::Clean);
+        Unserved { is_alone, has_died, is_noted: noted.marks.contains_key(&found.tp), partition }
     }
-    let now = image.topic(found.tp.topic.as_str());
-    let same = now.filter(|topic| found.topic_id.is_none_or(|id| id == topic.id)).and_then(|topic| topic.partition(found.tp.partition));
-    // A partition of one replica is hardly moved while its node is away, and this may be that replica, in the wrong node's hands.
-    let has_gone = is_removed || same.is_some_and(|partition| 1 < partition.replicas.len());
-    // Notes know a name alone, which may be that of the topic that has it now. Only a clean stop has noted the newest partitions, too.
-    if noted.marks.contains_key(&found.tp) { has_gone || now.is_none() } else { has_died && has_gone }
+
+    /// Whether it was a partition here, which went while the node was away. Any other is somebody's copy, or the sign of an accident.
+    fn was_deleted(self) -> bool {
+        match self.partition {
+            // Nobody deletes anything while the only node is away, but it may have died amid that.
+            now if self.is_alone => now == Now::Deleted && self.has_died,
+            // Only a clean stop has noted the newest partitions, too.
+            Now::Deleted | Now::Moved => self.is_noted || self.has_died,
+            // A snapshot tells of no deletions.
+            Now::Nameless => self.is_noted,
+            Now::Odd => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_may_have_gone_meanwhile_is_deleted() {
+        // Stopped cleanly and not noted; noted; died and not noted; died and noted.
+        for (is_alone, partition, deleted) in [
+            (true, Now::Deleted, [false, false, true, true]),
+            (true, Now::Moved, [false; 4]),
+            (true, Now::Nameless, [false; 4]),
+            (true, Now::Odd, [false; 4]),
+            (false, Now::Deleted, [false, true, true, true]),
+            (false, Now::Moved, [false, true, true, true]),
+            (false, Now::Nameless, [false, true, false, true]),
+            (false, Now::Odd, [false; 4]),
+        ] {
+            let runs = [(false, false), (false, true), (true, false), (true, true)];
+            let found = runs.map(|(has_died, is_noted)| Unserved { is_alone, has_died, is_noted, partition }.was_deleted());
+            assert_eq!(found, deleted, "{partition:?}, alone: {is_alone}");
+        }
+    }
 }
