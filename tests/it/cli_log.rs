@@ -117,6 +117,26 @@ fn damage_is_found_taken_out_and_the_rest_is_served() {
     check(&node, &["consume", "t", "-o", "-1", "-e", "-f", "%o=%s "], "5=6 ");
 }
 
+#[test]
+fn a_dump_goes_on_behind_a_batch_whose_records_cannot_be_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path(), &[]);
+    (1..=3).for_each(|number| drop(ok(&node, &["produce", "t"], lines(number..=number).as_bytes())));
+    node.stop();
+    let segment = folder.path().join("t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    let batch_len = bytes.len() / 3;
+    let second = &mut bytes[batch_len..2 * batch_len];
+    // Said to be packed by gzip, under a checksum that fits.
+    second[22] |= 1;
+    let crc = crc_fast::crc32_iscsi(&second[21..]);
+    second[17..21].copy_from_slice(&crc.to_be_bytes());
+    fs::write(&segment, bytes).unwrap();
+    let output = log(&["dump", segment.to_str().unwrap(), "-f", "%s "]);
+    assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()), (Some(1), "1 3 "));
+    assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("byte {batch_len}")), "{output:?}");
+}
+
 /// Apache Kafka locks its folder as Java locks files: by POSIX record locks.
 #[test]
 fn a_folder_that_apache_kafka_runs_on_is_refused() {

@@ -48,7 +48,7 @@ pub struct Segment {
 /// counts only where it is named itself.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     if path.is_file() {
-        let folder = path.parent().unwrap_or(Path::new("."));
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let mut one = partition(folder)?.unwrap_or_else(|| nameless(folder));
         let base = base_of(path).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "not the .log file of a segment"))?;
         one.segments = vec![Segment { base, path: path.to_owned() }];
@@ -71,8 +71,8 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
 impl Partition {
     /// Fails where some of its records are in no segment.
     pub fn check_whole(&self) -> io::Result<()> {
-        let names = fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|entry| entry.file_name());
-        match names.map(|name| name.to_string_lossy().into_owned()).find(|name| name.ends_with(SWAP_ENDING)) {
+        let entries = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<_>>>()?;
+        match entries.iter().map(|entry| entry.file_name().to_string_lossy().into_owned()).find(|name| name.ends_with(SWAP_ENDING)) {
             Some(name) => Err(io::Error::new(io::ErrorKind::Unsupported, format!("{name}: {SWAP_LEFT}"))),
             None => Ok(()),
         }

@@ -45,30 +45,31 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             talk.warn(format!("{}: {error}", partition.folder.display()));
         }
         for segment in &partition.segments {
-            let mut outcome: anyhow::Result<()> = Ok(());
+            let mut written = Ok(());
             let scanned = inspect::scan(&segment.path, |piece| {
                 line.clear();
-                outcome = match piece {
-                    Piece::Batch(batch) => match &shown {
-                        Shown::Batches => {
-                            write_batch(&mut line, partition, batch, talk.json);
-                            Ok(())
-                        }
-                        Shown::Format(_) | Shown::JsonLines => write_records(&mut line, partition, batch, &shown, raw, &mut index),
-                    },
-                    Piece::Damage { position, bytes_len, why, .. } => {
-                        failed = true;
-                        talk.warn(format!("{}: byte {position}: {bytes_len} bytes are no batch: {why}", segment.path.display()));
-                        Ok(())
+                let wrong = match (piece, &shown) {
+                    (Piece::Batch(batch), Shown::Batches) => {
+                        write_batch(&mut line, partition, batch, talk.json);
+                        None
                     }
-                    Piece::Room { .. } => Ok(()),
+                    (Piece::Batch(batch), Shown::Format(_) | Shown::JsonLines) => {
+                        let read = write_records(&mut line, partition, batch, &shown, raw, &mut index);
+                        read.err().map(|error| format!("byte {}: {error}", batch.position))
+                    }
+                    (Piece::Damage { position, bytes_len, why, .. }, _) => {
+                        Some(format!("byte {position}: {bytes_len} bytes are no batch: {why}"))
+                    }
+                    (Piece::Room { .. }, _) => None,
                 };
-                if outcome.is_ok() {
-                    outcome = out.write_all(&line).map_err(anyhow::Error::from);
+                if let Some(wrong) = wrong {
+                    failed = true;
+                    talk.warn(format!("{}: {wrong}", segment.path.display()));
                 }
-                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                written = out.write_all(&line);
+                if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
-            outcome?;
+            written?;
             if let Err(error) = scanned {
                 failed = true;
                 talk.warn(format!("{}: {error}", segment.path.display()));
@@ -154,7 +155,7 @@ fn write_records(
         }
         ControlFlow::Continue(())
     });
-    read.with_context(|| format!("{}: the batch at byte {}", partition.name, batch.position))
+    Ok(read?)
 }
 
 fn write_record(out: &mut Vec<u8>, row: &Row<'_>, shown: &Shown, embed: Embed) {
