@@ -311,7 +311,7 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
         return Ok(Talk::default().object(&pages::help_json())?);
     }
     let command = command();
-    let words = habits::with_delimiters(&command, asking_for_help(words))?;
+    let words = habits::respelled(&command, asking_for_help(words))?;
     let matches = match command.try_get_matches_from(words) {
         Ok(matches) => matches,
         Err(error) => return refuse(&error),

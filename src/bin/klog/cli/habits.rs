@@ -2,41 +2,81 @@
 
 use std::ffi::OsString;
 
-use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, Command};
 
 use crate::exit::Failure;
 
 /// The flags whose values may well begin with `=`.
 const DELIMITERS: [&str; 2] = ["key-delimiter", "delimiter"];
 
-/// To kcat the `=` of `-K=…` is part of the delimiter, to clap it is not. Alone it can only be that; before more it is refused, for the wrong
-/// guess would store other keys without a word.
-pub(super) fn with_delimiters(root: &Command, mut words: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
-    let (mut verb, mut is_value) = (root, false);
-    for word in words.iter_mut().skip(1).take_while(|word| *word != "--") {
-        let Some(text) = word.to_str().filter(|_| !std::mem::take(&mut is_value)) else { continue };
+/// Plain arguments that other tools, and `produce` and `consume`, take behind a flag.
+const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
+
+/// The words as clap is to get them.
+pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
+    let (mut verb, mut words) = (root, words.into_iter().peekable());
+    let mut spelled = Vec::from_iter(words.next());
+    while let Some(word) = words.next_if(|word| word != "--") {
+        let text = word.to_str().unwrap_or_default();
         let with_values = || verb.get_arguments().chain(root.get_arguments()).filter(|flag| flag.get_action().takes_values());
-        if let Some(long) = text.strip_prefix("--") {
-            is_value = with_values().any(|flag| flag.get_long() == Some(long) && !flag.is_require_equals_set());
+        let (before, attached) = text.split_once('=').map_or((text, None), |(before, value)| (before, Some(value)));
+        let name = attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
+        let mut has_value_next = false;
+        if name.is_some() && is_needless(verb, before)? {
+            spelled.extend(attached.map(OsString::from).or_else(|| words.next()));
+            continue;
+        } else if let Some(long) = text.strip_prefix("--") {
+            has_value_next = with_values().any(|flag| flag.get_long() == Some(long) && !flag.is_require_equals_set());
         } else if let Some(letters) = text.strip_prefix('-') {
             let takes_rest = |(at, letter)| Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, at));
-            let Some((flag, letter, at)) = letters.char_indices().find_map(takes_rest) else { continue };
-            let value = &letters[at + letter.len_utf8()..];
-            is_value = value.is_empty();
-            match value.strip_prefix('=').filter(|_| DELIMITERS.contains(&flag.get_id().as_str())) {
-                None => {}
-                Some("") => word.push("="),
-                Some(rest) => {
-                    let both = format!("-{letter} '{value}' or -{letter} '{rest}'");
-                    return Err(Failure::usage(format!("-{letter}{value} may mean two things")).hint(both));
+            if let Some((flag, letter, at)) = letters.char_indices().find_map(takes_rest) {
+                let value = &letters[at + letter.len_utf8()..];
+                has_value_next = value.is_empty();
+                if DELIMITERS.contains(&flag.get_id().as_str()) && is_equals_sign(letter, value)? {
+                    spelled.push(format!("{text}=").into());
+                    continue;
                 }
             }
         } else {
             verb = verb.find_subcommand(text).unwrap_or(verb);
         }
+        spelled.push(word);
+        spelled.extend(words.next_if(|_| has_value_next));
     }
-    Ok(words)
+    spelled.extend(words);
+    Ok(spelled)
+}
+
+/// To kcat the `=` of `-K=…` is part of the delimiter, to clap it is not. Alone it can only be that; before more it is refused, for the wrong
+/// guess would store other keys without a word.
+fn is_equals_sign(letter: char, value: &str) -> Result<bool, Failure> {
+    match value.strip_prefix('=') {
+        None => Ok(false),
+        Some("") => Ok(true),
+        Some(rest) => {
+            let both = format!("-{letter} '{value}' or -{letter} '{rest}'");
+            Err(Failure::usage(format!("-{letter}{value} may mean two things")).hint(both))
+        }
+    }
+}
+
+/// Whether a flag stands before what the verb takes without one. Among other plain arguments that is refused: only their order tells them apart.
+fn is_needless(verb: &Command, flag: &str) -> Result<bool, Failure> {
+    let Some((name, short)) = NAMES.into_iter().find(|(name, short)| flag == *short || flag.strip_prefix("--") == Some(name)) else {
+        return Ok(false);
+    };
+    let is_own = |own: &Arg| own.get_long() == Some(name) || own.get_short().is_some_and(|letter| short.ends_with(letter));
+    if verb.get_arguments().any(is_own) || !verb.get_positionals().any(|plain| plain.get_id() == name) {
+        return Ok(false);
+    }
+    match verb.get_positionals().count() {
+        1 => Ok(true),
+        _ => {
+            Err(Failure::usage(format!("unexpected argument '{flag}' found"))
+                .hint(format!("this verb takes the {name}'s name without a flag")))
+        }
+    }
 }
 
 /// The verb for a letter by which kcat is told what to do.

@@ -264,6 +264,9 @@ pub fn parse(line: &[u8]) -> Result<Option<Parsed<'_>>, String> {
         return Err("not a JSON object".to_owned());
     }
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
+        if error.to_string().starts_with("unknown field `tstype`") {
+            return "this is kcat's JSON, which garbles what is no text; where all is text, jq -c '{key, value: .payload}' makes klog's of it".to_owned();
+        }
         let hint = if error.is_eof() { "; an object is one line, as jq -c writes it" } else { "" };
         error.to_string().replace(" at line 1 column", " at column") + hint
     })?;
@@ -381,6 +384,7 @@ mod tests {
             ("[]", "not a JSON object"),
             ("{", "EOF"),
             (r#"{"valeu":"x"}"#, "unknown field `valeu`"),
+            (r#"{"topic":"t","tstype":"create","ts":1,"broker":1,"key":null,"payload":"v"}"#, "kcat"),
             (r#"{"value":"x","value_b64":""}"#, "both value and value_b64"),
             (r#"{"value_b64":"?"}"#, "value_b64"),
             (r#"{"headers":[{"value":"x"}]}"#, "a header without a name"),
