@@ -20,6 +20,7 @@ mod cli_produce;
 mod cli_records;
 mod cli_scripts;
 mod cli_silence;
+mod cli_slow_reader;
 mod cli_terminal;
 mod cli_top;
 mod cli_topic;

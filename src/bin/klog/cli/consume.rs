@@ -11,9 +11,10 @@ pub const VERB: Verb = Verb {
            duration back such as -1h. In a group, a position counts where the group has committed nothing yet. A position beyond the \
            end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
            marker of a transaction; where timestamps do not rise, it and --tail are not exact. Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
-           A group's commits follow what was handed to stdout, once a second (-X auto.commit.interval.ms, \
-           -X enable.auto.commit=false for none). When stdout is a pipe, the first records are handed over one by \
-           one, so that `| head -2` commits two.\n\n\
+           A group's commits follow what the reader has taken from stdout, once a second (-X auto.commit.interval.ms, \
+           -X enable.auto.commit=false for none), and a member ends when all is taken. The first 1000 records go through a pipe one by \
+           one, so that `| head -2` commits two; later ones in steps as large as the reader keeps up with. What a reader has in a buffer \
+           of its own counts as taken.\n\n\
            --order time waits for every partition that may have an older record; one that has nothing new is waited for \
            no longer than a fifth of a second, and a leader that is silent no longer than five seconds, unless there is an end \
            (-e) up to which all are read.\n\n\

@@ -235,6 +235,20 @@ impl Consumer {
         }
     }
 
+    /// Counts as a poll for `max.poll.interval.ms`, for a caller that gets on with what it has. Does nothing once that time is over.
+    pub fn keep_alive(&self) {
+        let mut state = self.board.state();
+        if !self.board.is_away(&state) {
+            state.last_poll = Instant::now();
+        }
+    }
+
+    /// Whether an event waits that takes this partition away. What is left of its records may be dropped then: it comes again, to whoever
+    /// gets it, from where it was committed.
+    pub fn is_losing(&self, tp: &TopicPartition) -> bool {
+        self.board.state().is_losing(tp)
+    }
+
     /// Reads on from elsewhere; what was read ahead of that partition is forgotten.
     pub fn seek(&mut self, tp: &TopicPartition, position: Position) -> Result<(), ClientError> {
         let mut state = self.board.state();

@@ -343,6 +343,11 @@ impl State {
         0 < self.undealt
     }
 
+    /// Whether the caller is about to hear that a partition is taken away.
+    pub(super) fn is_losing(&self, tp: &TopicPartition) -> bool {
+        self.events.iter().any(|event| matches!(event, Event::Revoked(gone) | Event::Lost(gone) if gone.contains(tp)))
+    }
+
     pub(super) fn tell(&mut self, event: Event) {
         if is_rebalance(&event) {
             self.undealt += 1;

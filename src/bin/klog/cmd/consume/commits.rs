@@ -1,6 +1,6 @@
 //! What a member of a group commits, and when.
 //!
-//! - The position after the last record that was handed over; where there was none yet, the position where reading began. So whoever
+//! - The position after the last record that the reader has taken; where there was none yet, the position where reading began. So whoever
 //!   comes next goes on from there, also in partitions that showed nothing.
 //! - Each position once: a member without news says nothing.
 //! - A refusal that time mends fails nothing: the next commit says the same. Nor does reading wait for a coordinator that is away.
@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, CommittedEach, CommittedOffset, Consumer, ConsumerConfig, ErrorCode};
 use klog::types::{Offset, TopicPartition};
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
 
 use crate::output::Talk;
 
@@ -25,8 +26,16 @@ pub struct Commits {
     /// What the group has, as far as we said it or were told.
     known: Positions,
     /// A commit whose answer is awaited while reading goes on.
-    asked: Option<(Positions, JoinHandle<Result<CommittedEach, ClientError>>)>,
+    asked: Option<Asked>,
     talk: Talk,
+}
+
+/// A commit under way.
+#[derive(Debug)]
+struct Asked {
+    said: Positions,
+    task: AbortHandle,
+    answer: oneshot::Receiver<Result<CommittedEach, ClientError>>,
 }
 
 /// What a refused commit means.
@@ -49,7 +58,7 @@ impl Commits {
 
     /// Whether it is time for the next one.
     pub fn is_due(&self) -> bool {
-        let is_answered = self.asked.as_ref().is_none_or(|(_, answer)| answer.is_finished());
+        let is_answered = self.asked.as_ref().is_none_or(|asked| asked.task.is_finished());
         is_answered && self.every.is_some_and(|every| every <= self.last.elapsed())
     }
 
@@ -61,24 +70,25 @@ impl Commits {
     /// A partition is no longer ours, or no longer the same: nothing is known of what the group has of it, whatever answer is still to come.
     pub fn forget(&mut self, tp: &TopicPartition) {
         self.known.remove(tp);
-        if let Some((said, _)) = &mut self.asked {
-            said.remove(tp);
+        if let Some(asked) = &mut self.asked {
+            asked.said.remove(tp);
         }
     }
 
     /// Takes the answer to the last commit, and sends the next one without waiting. Call it when it [is due](Commits::is_due). Fails where
     /// committing is of no use.
-    pub async fn say(&mut self, consumer: &Consumer, positions: Positions) -> Result<(), ClientError> {
+    pub fn say(&mut self, consumer: &Consumer, positions: Positions) -> Result<(), ClientError> {
         self.last = Instant::now();
-        if let Some((said, answer)) = self.asked.take()
-            && let Ok(answer) = answer.await
+        if let Some(Asked { said, mut answer, .. }) = self.asked.take()
+            && let Ok(answer) = answer.try_recv()
         {
             self.answered(said, answer)?;
         }
         let news = self.news(consumer, positions);
         if !news.is_empty() {
-            let answer = tokio::spawn(consumer.commit_each(&offsets(consumer, &news)));
-            self.asked = Some((news, answer));
+            let ((tell, answer), commit) = (oneshot::channel(), consumer.commit_each(&offsets(consumer, &news)));
+            let task = tokio::spawn(async move { drop(tell.send(commit.await)) }).abort_handle();
+            self.asked = Some(Asked { said: news, task, answer });
         }
         Ok(())
     }
@@ -86,8 +96,8 @@ impl Commits {
     /// Commits, and waits for the answer. Gives why something has to be said again, where that is so.
     pub async fn settle(&mut self, consumer: &Consumer, positions: Positions) -> Result<Option<ClientError>, ClientError> {
         // What is under way is older; this says it again.
-        if let Some((_, answer)) = self.asked.take() {
-            answer.abort();
+        if let Some(asked) = self.asked.take() {
+            asked.task.abort();
         }
         let news = self.news(consumer, positions);
         let answer = consumer.commit_each(&offsets(consumer, &news)).await;

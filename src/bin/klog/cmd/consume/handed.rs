@@ -1,35 +1,42 @@
-//! Stdout, and what of it was really handed over: a group's commits follow that, not what was fetched or formatted.
+//! Stdout, and what of it was really taken: a group's commits follow that, not what was fetched or formatted.
 //!
 //! ```text
 //! record → buffer → write(2) → the pipe → the reader
 //!                            └ handed ────┴ taken
 //! ```
-//! While the reader lives, handed is enough: it will take the rest. When it is gone, what still lies in the pipe was never taken,
-//! and the kernel says how much that is. So that `| head -2` takes two and not a whole pipe's worth, the first records go through
-//! the pipe one at a time, each after the one before was taken.
+//! Only what was taken counts, and the kernel says how much still lies in the pipe. So that `| head -2` takes two and not a whole pipe's
+//! worth, the first records go through the pipe one at a time, each after the one before was taken. Then the steps grow, as far as the reader
+//! keeps up: a slow one is never given much, which a rebalance would have to wait for.
 //!
 //! Some programs give their children a socket instead, as Node.js does. What lies in one is thrown away with its reader, so only what
 //! was seen to be taken counts then.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, IoSlice};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use klog::cluster::unsent_bytes;
 use klog::types::{Offset, TopicPartition};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, ReadWriteFlags, pwritev2};
 
 use crate::output::{is_abandoned, on_stdout};
-use crate::signals::Stop;
 
 /// When the buffer is written.
 const FLUSH_BYTES: usize = 256 << 10;
 /// How many records go through a pipe one at a time.
 const ONE_BY_ONE: u64 = 1000;
+/// A step that is taken within this time is followed by one of twice the size.
+const QUICK_STEP: Duration = Duration::from_millis(20);
+/// One that takes longer than this is followed by what would have taken so long.
+const SLOW_STEP: Duration = Duration::from_millis(200);
 /// The most that a pipe holds (`/proc/sys/fs/pipe-max-size`), and more than a socket does: older records than that were taken.
-const PIPE_BYTES_MAX: u64 = 1 << 20;
+const PIPE_BYTES_MAX: usize = 1 << 20;
+/// How long a reader is waited for after a signal.
+const LAST_WAIT: Duration = Duration::from_secs(1);
 
 /// Where a record ends in the stream of bytes, and the position after it.
 #[derive(Debug)]
@@ -48,11 +55,37 @@ enum Kind {
     Other,
 }
 
+/// How far the buffer is to come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Until {
+    /// Out of this process, and further while steps are small.
+    Written,
+    /// Into the reader, where positions matter.
+    Taken,
+}
+
+/// How much of that came about in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Passed {
+    /// All of it.
+    All,
+    /// The reader is at work.
+    Some,
+    /// The reader has taken nothing.
+    Nothing,
+}
+
 /// Stdout.
 pub struct Handed {
     file: File,
     kind: Kind,
     buffer: Vec<u8>,
+    /// How much of it is written.
+    buffer_written: usize,
+    /// So much is gathered before it is passed on.
+    step_bytes: usize,
+    /// Whether a write can be told not to wait.
+    has_nowait: bool,
     /// Bytes that write(2) took.
     written: u64,
     records: u64,
@@ -60,22 +93,20 @@ pub struct Handed {
     marked: bool,
     marks: VecDeque<Mark>,
     partitions: Vec<TopicPartition>,
-    /// A signal ends the wait for a slow reader.
-    stop: Option<Stop>,
     /// Positions that were taken for sure, by index in `partitions`.
     taken: BTreeMap<usize, Offset>,
 }
 
 impl Handed {
     /// Takes over stdout. `marked`: keep count of positions.
-    pub fn stdout(marked: bool, stop: Stop) -> io::Result<Handed> {
+    pub fn stdout(marked: bool) -> io::Result<Handed> {
         let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let kind = match file.metadata()?.file_type() {
             behind if behind.is_fifo() => Kind::Pipe,
             behind if behind.is_socket() => Kind::Socket,
             _ => Kind::Other,
         };
-        Ok(Handed { stop: Some(stop), ..Handed::of(file, kind, marked) })
+        Ok(Handed::of(file, kind, marked))
     }
 
     fn of(file: File, kind: Kind, marked: bool) -> Handed {
@@ -83,11 +114,13 @@ impl Handed {
             file,
             kind,
             buffer: Vec::with_capacity(FLUSH_BYTES * 2),
+            buffer_written: 0,
+            step_bytes: if marked && kind != Kind::Other { 1 } else { FLUSH_BYTES },
+            has_nowait: kind != Kind::Other,
             written: 0,
             records: 0,
             marked,
             marks: VecDeque::new(),
-            stop: None,
             partitions: Vec::new(),
             taken: BTreeMap::new(),
         }
@@ -118,18 +151,14 @@ impl Handed {
         &mut self.buffer
     }
 
-    /// A record was written to the buffer: `next` is the position after it.
+    /// A record was written to the buffer: `next` is the position after it. Gives whether it is time to [pass that on](Handed::pass_on).
     #[inline]
-    pub fn ended(&mut self, tp: usize, next: Offset) -> io::Result<()> {
+    pub fn ended(&mut self, tp: usize, next: Offset) -> bool {
         self.records += 1;
         if self.marked {
             self.mark(tp, next);
-            if self.kind != Kind::Other && self.records <= ONE_BY_ONE {
-                self.flush()?;
-                return self.wait_until_taken();
-            }
         }
-        if FLUSH_BYTES <= self.buffer.len() { self.flush() } else { Ok(()) }
+        self.step_bytes <= self.buffer.len()
     }
 
     /// What lies between the last record and `next` does not show: it counts as read with that record.
@@ -141,30 +170,88 @@ impl Handed {
 
     /// Positions of a partition without a byte between them are one mark: records that do not show cost no memory, however many there are.
     fn mark(&mut self, tp: usize, next: Offset) {
-        let end = self.written + self.buffer.len() as u64;
+        let end = self.written + self.waiting_len() as u64;
         match self.marks.iter_mut().rev().take_while(|mark| mark.end == end).find(|mark| mark.tp == tp) {
             Some(mark) => mark.next = next,
             None => self.marks.push_back(Mark { end, tp, next }),
         }
     }
 
-    /// Writes what is in the buffer.
-    pub fn flush(&mut self) -> io::Result<()> {
+    /// Bytes that are not written yet.
+    pub fn waiting_len(&self) -> usize {
+        self.buffer.len() - self.buffer_written
+    }
+
+    /// Passes the buffer on, and waits no longer than `wait` for the reader. Fails as a write does when that is gone.
+    pub fn pass_on(&mut self, until: Until, wait: Duration) -> io::Result<Passed> {
+        let deadline = Instant::now() + wait;
         self.see_taken();
-        let mut done = 0;
-        let outcome = loop {
-            match self.file.write(&self.buffer[done..]) {
-                _ if done == self.buffer.len() => break Ok(()),
-                Ok(0) => break Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => done += count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => break Err(on_stdout(error)),
+        let before = (self.written, self.unread());
+        let awaits = self.marked && (until == Until::Taken || self.step_bytes < FLUSH_BYTES);
+        if self.write_until(deadline)? && (!awaits || self.wait_until_taken(deadline)?) {
+            return Ok(Passed::All);
+        }
+        Ok(if before == (self.written, self.unread()) { Passed::Nothing } else { Passed::Some })
+    }
+
+    /// It took so long to pass on so many bytes: the next step goes by that.
+    pub fn pace(&mut self, bytes_len: usize, took: Duration) {
+        if !self.marked || self.kind == Kind::Other || self.records < ONE_BY_ONE {
+            return;
+        }
+        if SLOW_STEP < took {
+            self.step_bytes = ((bytes_len as f64 * SLOW_STEP.div_duration_f64(took)) as usize).clamp(1, self.step_bytes);
+        } else if took < QUICK_STEP && self.step_bytes <= bytes_len {
+            self.step_bytes = (bytes_len * 2).min(FLUSH_BYTES);
+        }
+    }
+
+    /// Passes on what is left, without much of a wait for the reader. Fails where that has got only a part of a record.
+    pub fn close(&mut self) -> io::Result<()> {
+        if 0 < self.waiting_len() && self.kind == Kind::Pipe {
+            // Where it stays as it is, the reader may still make room in time.
+            let _ = rustix::pipe::fcntl_setpipe_size(&self.file, PIPE_BYTES_MAX);
+        }
+        self.pass_on(Until::Taken, LAST_WAIT)?;
+        match self.waiting_len() {
+            0 => Ok(()),
+            _ => {
+                Err(on_stdout(io::Error::new(io::ErrorKind::TimedOut, "its reader was not waited for, and the last record may be cut off")))
             }
-        };
-        self.written += done as u64;
-        self.buffer.drain(..done);
-        self.settle(self.written.saturating_sub(if self.kind == Kind::Other { 0 } else { PIPE_BYTES_MAX }));
-        outcome
+        }
+    }
+
+    /// Whether something lies there for a reader that may still take it, and is not among the [positions](Handed::positions).
+    pub fn is_untaken(&self) -> bool {
+        0 < self.unread() && !self.reader_is_gone()
+    }
+
+    /// Gives whether all of the buffer is written.
+    fn write_until(&mut self, deadline: Instant) -> io::Result<bool> {
+        while 0 < self.waiting_len() {
+            let rest = &self.buffer[self.buffer_written..];
+            // The flag of the descriptor is not ours to set: others may share it.
+            let written = match self.has_nowait {
+                true => pwritev2(&self.file, &[IoSlice::new(rest)], u64::MAX, ReadWriteFlags::NOWAIT),
+                false => rustix::io::write(&self.file, rest),
+            };
+            match written {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => (self.buffer_written, self.written) = (self.buffer_written + count, self.written + count as u64),
+                // Pipes have it from Linux 6.4 on, and those with a name never.
+                Err(Errno::OPNOTSUPP | Errno::NOSYS) if self.has_nowait => self.has_nowait = false,
+                Err(Errno::AGAIN | Errno::INTR) => (),
+                Err(error) => return Err(on_stdout(error.into())),
+            }
+            if 0 < self.waiting_len() {
+                let Some(left) = deadline.checked_duration_since(Instant::now()) else { return Ok(false) };
+                // The next write says what is wrong.
+                let _ = poll(&mut [PollFd::new(&self.file, PollFlags::OUT)], Timespec::try_from(left).ok().as_ref());
+            }
+        }
+        self.buffer.clear();
+        self.buffer_written = 0;
+        Ok(true)
     }
 
     /// Positions of records that end at or before `bytes` are certain.
@@ -175,16 +262,10 @@ impl Handed {
         }
     }
 
-    /// The positions that may be committed now: after the last record that was handed over, or, where the reader is gone, taken.
-    pub fn positions(&self) -> BTreeMap<TopicPartition, Offset> {
-        let bytes = match (self.reader_is_gone(), self.kind) {
-            (true, Kind::Socket) => 0,
-            (true, Kind::Pipe | Kind::Other) => self.written.saturating_sub(self.unread()),
-            (false, _) => self.written,
-        };
-        let mut positions = self.taken.clone();
-        positions.extend(self.marks.iter().take_while(|mark| mark.end <= bytes).map(|mark| (mark.tp, mark.next)));
-        positions.into_iter().filter_map(|(tp, next)| Some((self.partitions.get(tp)?.clone(), next))).collect()
+    /// The positions that may be committed now: after the last record that was taken.
+    pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
+        self.see_taken();
+        self.taken.iter().filter_map(|(tp, next)| Some((self.partitions.get(*tp)?.clone(), *next))).collect()
     }
 
     /// A partition was cut there: records behind that which are still on their way say nothing of those that take their offsets.
@@ -216,28 +297,29 @@ impl Handed {
         self.kind != Kind::Other && is_abandoned(&self.file)
     }
 
-    /// Gives whether the reader has taken all of it, and remembers that of a socket.
+    /// Takes note of what the reader has taken, and gives whether that is all that was written.
     fn see_taken(&mut self) -> bool {
-        let is_taken = self.unread() == 0;
-        // Race: a reader that goes empties the socket, so it has to be there after the socket was seen empty.
-        if is_taken && self.kind == Kind::Socket && !self.reader_is_gone() {
-            self.settle(self.written);
-        }
-        is_taken
+        let unread = self.unread();
+        // Race: a reader that goes empties a socket, so it has to be there after the socket was seen empty.
+        let is_known = self.kind != Kind::Socket || unread == 0 && !self.reader_is_gone();
+        self.settle(self.written.saturating_sub(if is_known { unread } else { PIPE_BYTES_MAX as u64 }));
+        unread == 0
     }
 
-    /// Waits until the reader has taken all of it; fails as a write would when it is gone.
-    fn wait_until_taken(&mut self) -> io::Result<()> {
+    /// Gives whether the reader has taken all of it in time.
+    fn wait_until_taken(&mut self, deadline: Instant) -> io::Result<bool> {
         let mut wait = Duration::from_micros(5);
-        while !self.see_taken() && !self.stop.as_ref().is_some_and(Stop::asked) {
-            if self.reader_is_gone() {
-                return Err(io::ErrorKind::BrokenPipe.into());
+        loop {
+            let is_gone = self.reader_is_gone();
+            match self.see_taken() {
+                true => return Ok(true),
+                false if is_gone => return Err(io::ErrorKind::BrokenPipe.into()),
+                false if deadline <= Instant::now() => return Ok(false),
+                // No event tells that a pipe is empty.
+                false => std::thread::sleep(wait),
             }
-            // A reader that takes its time, such as a pager, holds us up as a full pipe would.
-            std::thread::sleep(wait);
             wait = (wait * 2).min(Duration::from_millis(5));
         }
-        Ok(())
     }
 }
 
@@ -251,35 +333,44 @@ mod tests {
     use super::super::sample::{offset, tp};
     use super::*;
 
+    const LONG: Duration = Duration::from_secs(50);
+
     fn pipe() -> (File, Handed) {
         let (reader, writer) = rustix::pipe::pipe().unwrap();
         (File::from(reader), Handed::of(File::from(writer), Kind::Pipe, true))
     }
 
+    impl Handed {
+        fn flush(&mut self) -> io::Result<Passed> {
+            self.pass_on(Until::Written, Duration::ZERO)
+        }
+    }
+
     #[test]
-    fn what_is_only_in_the_buffer_is_not_handed_over() {
-        let (_reader, mut out) = pipe();
-        out.records = ONE_BY_ONE;
+    fn what_is_only_in_the_buffer_or_the_pipe_is_not_taken() {
+        let (mut reader, mut out) = pipe();
         let one = out.index(&tp(1));
         out.buffer().extend_from_slice(b"a\n");
-        out.ended(one, offset(5)).unwrap();
+        out.ended(one, offset(5));
         assert!(out.positions().is_empty());
-        out.flush().unwrap();
+        assert_eq!([out.flush().unwrap(), out.flush().unwrap()], [Passed::Some, Passed::Nothing]);
+        assert!(out.positions().is_empty());
+        reader.read_exact(&mut [0; 2]).unwrap();
         assert_eq!(out.positions(), BTreeMap::from([(tp(1), offset(5))]));
         out.forget(&tp(1));
         assert!(out.positions().is_empty());
     }
 
     #[test]
-    fn where_reading_began_counts_until_something_was_handed_over() {
-        let (_reader, mut out) = pipe();
-        out.records = ONE_BY_ONE;
+    fn where_reading_began_counts_until_something_was_taken() {
+        let (mut reader, mut out) = pipe();
         out.began(&tp(0), offset(3));
         out.began(&tp(1), offset(7));
         out.buffer().extend_from_slice(b"a\n");
         let one = out.index(&tp(1));
-        out.ended(one, offset(8)).unwrap();
+        out.ended(one, offset(8));
         out.flush().unwrap();
+        reader.read_exact(&mut [0; 2]).unwrap();
         out.began(&tp(1), offset(9));
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(3)), (tp(1), offset(8))]));
         (0..2).for_each(|partition| out.rewind(&tp(partition), offset(2)));
@@ -289,11 +380,10 @@ mod tests {
     #[test]
     fn what_a_reader_left_in_the_pipe_was_not_taken() {
         let (mut reader, mut out) = pipe();
-        out.records = ONE_BY_ONE;
         let (zero, one) = (out.index(&tp(0)), out.index(&tp(1)));
         for (tp, next) in [(zero, 1), (one, 1), (zero, 2), (one, 2)] {
             out.buffer().extend_from_slice(b"ab\n");
-            out.ended(tp, offset(next)).unwrap();
+            out.ended(tp, offset(next));
         }
         out.flush().unwrap();
         let mut taken = [0; 7];
@@ -302,7 +392,7 @@ mod tests {
         // Two whole records and a byte of the third.
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(1)), (tp(1), offset(1))]));
         out.buffer().extend_from_slice(b"more\n");
-        out.ended(zero, offset(3)).unwrap();
+        out.ended(zero, offset(3));
         assert_eq!(out.flush().unwrap_err().kind(), io::ErrorKind::BrokenPipe);
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(1)), (tp(1), offset(1))]));
     }
@@ -312,20 +402,19 @@ mod tests {
     fn what_a_reader_left_in_a_socket_was_not_taken() {
         let (mut reader, writer) = UnixStream::pair().unwrap();
         let mut out = Handed::of(File::from(OwnedFd::from(writer)), Kind::Socket, true);
-        out.records = ONE_BY_ONE;
         let zero = out.index(&tp(0));
         let mut write = |next: i64| {
             out.buffer().extend_from_slice(b"ab\n");
-            out.ended(zero, offset(next)).unwrap();
+            out.ended(zero, offset(next));
             out.flush().unwrap();
             out.positions()
         };
         let at = |next| BTreeMap::from([(tp(0), offset(next))]);
-        assert_eq!(write(1), at(1));
+        assert!(write(1).is_empty());
         reader.read_exact(&mut [0; 3]).unwrap();
-        assert_eq!(write(2), at(2));
+        assert_eq!(write(2), at(1));
         reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(write(3), at(3));
+        assert_eq!(write(3), at(1));
         drop(reader);
         assert!(out.reader_is_gone());
         assert_eq!(out.positions(), at(1));
@@ -336,18 +425,32 @@ mod tests {
 
     #[test]
     fn what_is_left_out_costs_no_memory() {
-        let (_reader, mut out) = pipe();
+        let (mut reader, mut out) = pipe();
         let (zero, one) = (out.index(&tp(0)), out.index(&tp(1)));
-        out.records = ONE_BY_ONE;
         out.buffer().extend_from_slice(b"a\n");
-        out.ended(zero, offset(1)).unwrap();
+        out.ended(zero, offset(1));
         for next in 2..=1_000_000 {
             out.passed(zero, offset(next));
             out.passed(one, offset(next));
         }
         assert_eq!(out.marks.len(), 2);
         out.flush().unwrap();
+        reader.read_exact(&mut [0; 2]).unwrap();
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))]));
+    }
+
+    #[test]
+    fn steps_are_as_large_as_the_reader_keeps_up_with() {
+        let (_reader, mut out) = pipe();
+        out.pace(10, Duration::ZERO);
+        assert_eq!(out.step_bytes, 1, "not yet");
+        out.records = ONE_BY_ONE;
+        for (bytes_len, took_ms, step_bytes) in
+            [(10, 100, 1), (10, 1, 20), (5, 1, 20), (200_000, 1, FLUSH_BYTES), (400_000, 800, 100_000), (10, 60_000, 1)]
+        {
+            out.pace(bytes_len, Duration::from_millis(took_ms));
+            assert_eq!(out.step_bytes, step_bytes, "{bytes_len} bytes in {took_ms} ms");
+        }
     }
 
     #[test]
@@ -361,7 +464,8 @@ mod tests {
         let mut broken = None;
         for next in 1..=9 {
             out.buffer().extend_from_slice(b"x\n");
-            if let Err(error) = out.ended(zero, offset(next)) {
+            assert!(out.ended(zero, offset(next)));
+            if let Err(error) = out.pass_on(Until::Written, LONG) {
                 broken = Some(error.kind());
                 break;
             }

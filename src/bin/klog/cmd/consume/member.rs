@@ -83,7 +83,7 @@ impl Reading<'_> {
         }
     }
 
-    /// What may be committed: where reading began, and what was handed over since.
+    /// What may be committed: where reading began, and what the reader has taken since.
     pub(super) fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         for tp in &self.ours {
             if let Some(at) = self.consumer.position(tp) {
@@ -93,9 +93,22 @@ impl Reading<'_> {
         self.out.positions()
     }
 
+    /// Tells the group how far we are, if it is time for that.
+    pub(super) fn commit_if_due(&mut self) -> Result<(), ClientError> {
+        if !self.commits.is_due() {
+            return Ok(());
+        }
+        let positions = self.positions();
+        self.commits.say(&self.consumer, positions)
+    }
+
     /// The last commit: a group that takes none for now is waited for.
     pub(super) async fn commit_last(&mut self) -> anyhow::Result<()> {
         let until = Instant::now() + LAST_COMMIT_MAX;
+        // Before the positions: what is taken in between is told of needlessly, and not the other way round.
+        if self.in_group && self.out.is_untaken() {
+            self.talk.warn("what the reader has not taken yet is not committed, and will come again");
+        }
         let positions = self.positions();
         while let Some(error) = self.commits.settle(&self.consumer, positions.clone()).await? {
             if until < Instant::now() {

@@ -31,7 +31,7 @@ use crate::signals::Stop;
 use crate::text::offsets::{Edge, Range};
 use commits::Commits;
 use ends::Plan;
-use handed::Handed;
+use handed::{Handed, Until};
 use held::Merge;
 use later::{Later, Silence, Wanted};
 use options::Options;
@@ -76,7 +76,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut reading = Reading {
         printer: Printer::new(&options),
         merge: options.by_time.then(Merge::default),
-        out: Handed::stdout(options.group.is_some(), stop.clone())?,
+        out: Handed::stdout(options.group.is_some())?,
+        stop: stop.clone(),
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
@@ -100,6 +101,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         reading.read(&options, &topics, &mut plan, stop).await
     });
+    let wants_all = options.exit || plan.has_end() || options.count.is_some();
+    let ended = ended.or_else(|error| if error.is::<Stopped>() { reading.stopped(wants_all) } else { Err(error) });
     let ended = session.wait(reading.end(ended, &options));
     match ended? {
         Ended::Failed => Err(Silent(FAILED).into()),
@@ -170,6 +173,11 @@ fn tell_leaderless(session: &Session, topics: &[TopicName], options: &Options, t
     told
 }
 
+/// A signal came: reading ends where it is.
+#[derive(Debug, thiserror::Error)]
+#[error("a signal came")]
+struct Stopped;
+
 enum Ended {
     Done,
     Failed,
@@ -178,6 +186,7 @@ enum Ended {
 struct Reading<'a> {
     printer: Printer<'a>,
     out: Handed,
+    stop: Stop,
     consumer: Consumer,
     /// What waits for its turn where partitions are merged by time.
     merge: Option<Merge>,
@@ -281,20 +290,14 @@ impl Reading<'_> {
                 full = self.emit(options.count, plan, true)?;
                 return if full { Ok(self.outcome()) } else { self.timed_out(options, plan) };
             }
-            if self.commits.is_due() {
-                let positions = self.positions();
-                self.commits.say(&self.consumer, positions).await?;
-            }
+            self.commit_if_due()?;
             self.catch_up(plan).await?;
         }
         if !full && plan.is_done() {
             self.emit(options.count, plan, true)?;
         }
         progress.clear();
-        if !full && !plan.is_done() && (plan.has_end() || options.count.is_some()) {
-            return Err(self.interrupted());
-        }
-        Ok(self.outcome())
+        if full || plan.is_done() { Ok(self.outcome()) } else { Err(Stopped.into()) }
     }
 
     /// Whether more follows of what a partition had when it was first heard of: what a filter looks for may lie there, however long that takes.
@@ -302,10 +305,10 @@ impl Reading<'_> {
         fetched.end().is_some_and(|end| fetched.next_offset() < *self.first_ends.entry(fetched.tp().clone()).or_insert(end))
     }
 
-    /// Whoever wanted all up to an end must not take what came for that.
-    fn interrupted(&self) -> anyhow::Error {
+    /// Whoever wanted all up to an end must not take what came before a signal for that.
+    fn stopped(&self, wants_all: bool) -> anyhow::Result<Ended> {
         let came = count_of(self.printer.printed, "record");
-        Failure::interrupted(format!("a signal came before the end, after {came}")).into()
+        if wants_all { Err(Failure::interrupted(format!("a signal came before the end, after {came}")).into()) } else { Ok(self.outcome()) }
     }
 
     /// Reads these partitions, also those that were paused before.
@@ -341,7 +344,7 @@ impl Reading<'_> {
             Event::Records(fetched) => return self.print(&fetched, count, plan),
             Event::Assigned(partitions) => self.assigned(&partitions, plan, stop).await?,
             Event::Revoked(partitions) => {
-                self.out.flush()?;
+                self.hand_over(Until::Taken)?;
                 let positions = self.positions();
                 tokio::select! {
                     settled = self.commits.settle(&self.consumer, positions) => drop(settled?),
@@ -403,7 +406,7 @@ impl Reading<'_> {
             later.gone(tp);
         }
         // What was read stands before what is said of it. A failure is met again by the next write.
-        let _ = self.out.flush();
+        let _ = self.hand_over(Until::Written);
         tell(&error);
         plan.lost(tp);
         Ok(())
@@ -420,14 +423,16 @@ impl Reading<'_> {
         Err(Failure::failed("timeout", message).into())
     }
 
-    /// However it ended: what can still be written is, what was handed over is committed, and the group is left.
+    /// However it ended: what can still be written is, what was taken is committed, and the group is left.
     async fn end(mut self, ended: anyhow::Result<Ended>, options: &Options) -> anyhow::Result<Ended> {
-        let flushed = self.out.flush().map_err(anyhow::Error::from);
+        let handed = self.hand_over(Until::Taken).or_else(|error| if error.is::<Stopped>() { Ok(()) } else { Err(error) });
+        let flushed = handed.and(self.out.close().map_err(anyhow::Error::from));
         let committed = self.commit_last().await;
         let closed = self.consumer.close().await;
         self.talk.explain(count_of(self.printer.printed, "record"));
         match ended.and_then(|ended| flushed.map(|()| ended)) {
             // A reader that went away is no failure, and hides none.
+            Err(error) if exit::is_broken_pipe(&error) && self.failed => committed.and(Ok(Ended::Failed)),
             Err(error) if exit::is_broken_pipe(&error) => committed.and(Err(error)),
             Err(error) => Err(error),
             Ok(ended) => {

@@ -2,14 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use klog::client::Fetched;
-use klog::types::Offset;
+use klog::types::{Offset, TopicPartition};
 
 use super::ends::Plan;
-use super::held::{Held, Item};
-use super::{POLL, Reading};
+use super::handed::{Passed, Until};
+use super::held::{Held, Item, Merge};
+use super::{POLL, Reading, Stopped};
+
+/// Why records that are at hand are not printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Left {
+    /// They lie behind the end of the range.
+    AtEnd,
+    /// The count is full.
+    Full,
+    /// The group is taking their partition away, and waits for us.
+    Revoked,
+}
 
 impl Reading<'_> {
     /// Prints what is before the end of the range. Gives whether the count is full.
@@ -17,33 +29,58 @@ impl Reading<'_> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let index = self.out.index(tp);
-        let Reading { printer, out, .. } = self;
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
-                return ControlFlow::Break(Ok(false));
+                return ControlFlow::Break(Ok(Left::AtEnd));
             }
-            if printer.print(out.buffer(), fetched, record) {
-                if let Err(error) = out.ended(index, record.offset.next()) {
-                    return ControlFlow::Break(Err(error));
-                }
-                if count.is_some_and(|count| count <= printer.printed) {
-                    return ControlFlow::Break(Ok(true));
-                }
+            if !self.printer.print(self.out.buffer(), fetched, record) {
+                return ControlFlow::Continue(());
             }
-            ControlFlow::Continue(())
+            self.printed(tp, index, record.offset.next(), count).transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
         })?;
-        let full = match flow {
-            ControlFlow::Break(outcome) => outcome?,
-            ControlFlow::Continue(()) => false,
-        };
-        if !full {
-            // Markers, and records that do not show or were left out, count as read too.
-            self.out.passed(index, read_up_to(fetched, end));
+        match flow.break_value().transpose()? {
+            Some(Left::Full) => return Ok(true),
+            Some(Left::Revoked) => return Ok(false),
+            Some(Left::AtEnd) | None => (),
         }
+        // Markers, and records that do not show or were left out, count as read too.
+        self.out.passed(index, read_up_to(fetched, end));
         if plan.reached(tp, fetched.next_offset()) {
             self.consumer.pause(tp);
         }
-        Ok(full)
+        Ok(false)
+    }
+
+    /// A record is in the buffer, which is passed on when it is time. Gives why the next one is not to follow, if so.
+    #[inline]
+    pub(super) fn printed(&mut self, tp: &TopicPartition, index: usize, next: Offset, count: Option<u64>) -> anyhow::Result<Option<Left>> {
+        let is_due = self.out.ended(index, next);
+        if count.is_some_and(|count| count <= self.printer.printed) {
+            return Ok(Some(Left::Full));
+        }
+        if is_due {
+            self.hand_over(Until::Written)?;
+        }
+        Ok((is_due && self.consumer.is_losing(tp)).then_some(Left::Revoked))
+    }
+
+    /// Passes on what was printed. However slow the reader is, the group hears how far it has come, and a signal ends the wait ([`Stopped`]).
+    pub(super) fn hand_over(&mut self, until: Until) -> anyhow::Result<()> {
+        let (began, bytes_len) = (Instant::now(), self.out.waiting_len());
+        loop {
+            let passed = self.out.pass_on(until, POLL)?;
+            if passed != Passed::Nothing {
+                self.consumer.keep_alive();
+            }
+            self.commit_if_due()?;
+            if self.stop.asked() {
+                return Err(Stopped.into());
+            }
+            if passed == Passed::All {
+                self.out.pace(bytes_len, began.elapsed());
+                return Ok(());
+            }
+        }
     }
 
     /// Keeps what is before the end of the range until its turn comes.
@@ -72,26 +109,29 @@ impl Reading<'_> {
 
     /// Prints held records whose turn it is; `all`: every one. Up to an end, all partitions are waited for. Gives whether the count is full.
     pub(super) fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
-        let Reading { printer, merge: Some(merge), out, .. } = self else { return Ok(false) };
         let wait_max = if all { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL) };
         // Silence says that a partition has nothing older only once all that it had was read.
-        let behind: Vec<_> = plan.open().iter().filter(|tp| !all && !plan.has_end() && self.consumer.is_behind(tp)).collect();
-        while !merge.misses(&behind)
+        let is_awaited = !all && !plan.has_end() && self.merge.is_some();
+        let behind: Vec<_> = plan.open().iter().filter(|tp| is_awaited && self.consumer.is_behind(tp)).collect();
+        while let Some(merge) = &mut self.merge
+            && !merge.misses(&behind)
             && let Some((tp, item)) = merge.next(plan.open(), wait_max)
         {
-            let index = out.index(&tp);
+            let index = self.out.index(&tp);
             match item {
-                Item::Passed(next) => out.passed(index, next),
+                Item::Passed(next) => self.out.passed(index, next),
                 Item::Record(held) => {
-                    held.see(&tp, |row| printer.print_row(out.buffer(), row));
-                    out.ended(index, held.offset.next())?;
-                    if count.is_some_and(|count| count <= printer.printed) {
-                        return Ok(true);
+                    held.see(&tp, |row| self.printer.print_row(self.out.buffer(), row));
+                    match self.printed(&tp, index, held.offset.next(), count)? {
+                        Some(Left::Full) => return Ok(true),
+                        // Who has read all up to its end polls no more, and so hears of no rebalance.
+                        Some(Left::Revoked) if !all => break,
+                        Some(Left::Revoked | Left::AtEnd) | None => (),
                     }
                 }
             }
         }
-        for (tp, is_full) in merge.turned() {
+        for (tp, is_full) in self.merge.as_mut().map(Merge::turned).unwrap_or_default() {
             // One that came to its end stays paused.
             if is_full {
                 self.consumer.pause(&tp)
@@ -119,7 +159,7 @@ impl Reading<'_> {
             }
             full = self.emit(count, plan, false)?;
         }
-        self.out.flush()?;
+        self.hand_over(Until::Written)?;
         Ok(full)
     }
 }

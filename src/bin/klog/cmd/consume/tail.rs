@@ -8,9 +8,10 @@ use std::time::Instant;
 use klog::client::{ClientError, Event, Isolation, Position};
 use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
 
+use super::handed::Until;
 use super::held::Held;
 use super::options::Options;
-use super::{POLL, Reading, partitions};
+use super::{POLL, Reading, Stopped, partitions};
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
 use crate::session::{LEADERLESS_MAX, Session};
@@ -131,9 +132,7 @@ impl Reading<'_> {
             while !open.is_empty() {
                 let event = tokio::select! {
                     event = self.consumer.poll(POLL) => event?,
-                    () = stop.wait() => {
-                        return if options.exit || options.count.is_some() { Err(self.interrupted()) } else { Ok(None) };
-                    }
+                    () = stop.wait() => return Err(Stopped.into()),
                 };
                 let passed = match event {
                     Some(event) => {
@@ -160,12 +159,11 @@ impl Reading<'_> {
         for (tp, held) in last {
             held.see(&tp, |row| self.printer.print_row(self.out.buffer(), row));
             let index = self.out.index(&tp);
-            self.out.ended(index, held.offset.next())?;
-            if options.count.is_some_and(|count| count <= self.printer.printed) {
+            if self.printed(&tp, index, held.offset.next(), options.count)?.is_some() {
                 return Ok(None);
             }
         }
-        self.out.flush()?;
+        self.hand_over(Until::Written)?;
         Ok(if options.exit { None } else { Some(ends) })
     }
 

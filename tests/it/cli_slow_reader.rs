@@ -1,0 +1,96 @@
+//! `klog consume` whose reader takes its time: what a group is told meanwhile, and what a signal leaves.
+
+use std::io::{BufRead, BufReader};
+use std::os::fd::OwnedFd;
+use std::process::ChildStdout;
+
+use nix::sys::signal::Signal;
+
+use crate::cli_consume::Following;
+use crate::cli_records::{check, klog, lines, ok};
+use crate::support::{LONG, Node, until};
+
+/// A member of group `g` whose reader takes no byte more than it is asked for, as a shell's `read` does.
+fn member(node: &Node, arguments: &[&str]) -> Following {
+    let mut member = Following::start(node, &[&["t", "-g", "g", "-X", "heartbeat.interval.ms=50"], arguments].concat());
+    let nothing = BufReader::new(ChildStdout::from(OwnedFd::from(std::io::pipe().unwrap().0)));
+    member.stdout = BufReader::with_capacity(1, std::mem::replace(&mut member.stdout, nothing).into_inner());
+    member
+}
+
+fn node_with(records_count: u32) -> Node {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], lines(1..=records_count).as_bytes());
+    node
+}
+
+#[track_caller]
+fn until_committed(node: &Node, offset: u32) {
+    let exported = || klog(node, &["group", "export", "g"], b"").stdout;
+    until(&format!("offset {offset} is committed"), LONG, || (exported() == format!("t,0,{offset}\n").as_bytes()).then_some(()));
+}
+
+/// A worker that ends its job first outlives `klog consume`, and takes no other.
+#[test]
+fn a_signal_commits_nothing_that_lies_in_the_pipe() {
+    let node = node_with(5000);
+    let mut member = member(&node, &[]);
+    member.expect("1\n2\n");
+    // The third is there, and not taken.
+    assert_eq!(member.stdout.fill_buf().unwrap(), b"3");
+    member.signal(Signal::SIGTERM);
+    let (code, rest, stderr) = member.ended();
+    assert!(code == Some(0) && rest == "3\n" && stderr.contains("will come again"), "{code:?}, {} bytes, {stderr}", rest.len());
+    check(&node, &["group", "export", "g"], "t,0,2\n");
+}
+
+#[test]
+fn who_reads_to_an_end_waits_until_all_is_taken() {
+    let node = node_with(3000);
+    let mut member = member(&node, &["-e", "-X", "auto.commit.interval.ms=50"]);
+    member.expect(&lines(1..=2999));
+    until_committed(&node, 2999);
+    member.leave();
+    assert_eq!(member.ended().0, Some(0));
+    check(&node, &["group", "export", "g"], "t,0,2999\n");
+}
+
+/// All of them come with one fetch, and take longer together than a member may be away.
+#[test]
+fn each_record_that_is_taken_is_a_sign_of_life_and_is_committed() {
+    let node = node_with(30);
+    let mut member = member(&node, &["-e", "-X", "max.poll.interval.ms=5000", "-X", "auto.commit.interval.ms=250"]);
+    for number in 1..=30 {
+        member.expect(&lines(number..=number));
+        until_committed(&node, number);
+    }
+    assert_eq!(member.ended(), (Some(0), String::new(), String::new()));
+}
+
+#[test]
+fn a_new_member_does_not_wait_for_the_rest_of_a_fetch() {
+    let node = node_with(900);
+    let mut first = member(&node, &[]);
+    first.expect("1\n");
+    let _second = member(&node, &["-X", "client.id=last"]);
+    let is_shared = || {
+        let described: serde_json::Value = serde_json::from_slice(&ok(&node, &["group", "describe", "g", "--json"], b"")).unwrap();
+        described["groups"][0]["state"] == "Stable" && described["groups"][0]["members"].as_array().unwrap().len() == 2
+    };
+    // By the order of their names the first has the partition again, and goes on where it was.
+    let taken_count = (2..800).take_while(|_| !is_shared()).map(|number| first.expect(&lines(number..=number))).count();
+    assert!(is_shared(), "not after {taken_count} records");
+    first.expect(&lines(u32::try_from(taken_count).unwrap() + 2..=900));
+}
+
+/// As under `timeout`.
+#[test]
+fn a_signal_ends_the_wait_for_a_reader_behind_a_whole_record() {
+    let node = node_with(200_000);
+    let mut following = Following::start(&node, &["t"]);
+    following.expect("1\n");
+    following.signal(Signal::SIGTERM);
+    let (code, rest, stderr) = following.ended();
+    assert_eq!((code, stderr.as_str()), (Some(0), ""));
+    assert!(rest == lines(2..=u32::try_from(rest.lines().count()).unwrap() + 1), "it ends with {:?}", rest.lines().last());
+}
