@@ -8,15 +8,18 @@
 //!
 //! What is read ends at the first bytes that are no batch, and so does the log, unless that would lose whole batches of which there is no other
 //! copy ([`OpenAs::irreplaceable_to`]). Producers come from the newest snapshot and the headers behind it.
+//!
+//! A segment without indexes is read whole after any end. Their lack is also all that tells of aborted transactions to be found again, and of a
+//! compaction to be ended; so until that is done a file says so ([`Kind::Reindexing`]), for the start may be cut short.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::append::{EPOCH_FILE, Gathered, marker_of};
-use super::compact::COMPACTING;
+use super::compact::{COMPACTING, Step};
 use super::epochs::Epochs;
 use super::error::io_at;
 use super::flush::sync_segment;
@@ -62,6 +65,8 @@ struct Listing {
     segments: BTreeMap<Offset, FileLens>,
     snapshots: Vec<Offset>,
     has_spare: bool,
+    /// From which segments on earlier starts were making indexes when they ended.
+    reindexing: BTreeSet<Offset>,
 }
 
 /// From where a segment is read again.
@@ -149,6 +154,10 @@ impl Log {
             even_if_full(write_file, &path, &text).map_err(io_at(path))?;
         }
         log.open_producers(listing.snapshots, now)?;
+        if log.snapshot_at.unwrap_or(log.first_base()) < log.active_base() && !log.producers.entries.is_empty() {
+            // A roll was cut short, and what is known of producers would go with the segment before. On a full disk the next roll has to do.
+            let _ = log.take_snapshot();
+        }
         Ok(log)
     }
 
@@ -168,11 +177,20 @@ impl Log {
     }
 
     fn open_segments(&mut self, opened: OpenAs, listing: &Listing) -> Result<(), LogError> {
-        let (mut i, mut unlisted) = (0, None);
+        let (mut i, mut unlisted, mut reindexing) = (0, None, listing.reindexing.clone());
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
-            let indexed = last || listing.segments.get(&base).is_none_or(|lens| is_indexed(&self.folder, base, lens));
+            let indexed = listing.segments.get(&base).is_none_or(|lens| last || is_indexed(&self.folder, base, lens))
+                && listing.reindexing.first().is_none_or(|from| base < *from);
+            // The active one is read from its start, too, where it has no index; that of a short one never gets an entry.
+            let is_long = |lens: &FileLens| u64::from(self.config.topic.index_interval_bytes) < lens.log;
+            let is_read_anew = !indexed || last && listing.segments.get(&base).is_some_and(|lens| lens.index == 0 && is_long(lens));
+            if is_read_anew && reindexing.first().is_none_or(|from| base < *from) {
+                // A disk that takes no such file takes no index either.
+                let _ = std::fs::File::create(Kind::Reindexing.path(&self.folder, base));
+                reindexing.insert(base);
+            }
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
             let synced = next.is_some_and(|next| next <= opened.recovery_point);
@@ -207,7 +225,8 @@ impl Log {
             }
             i += 1;
         }
-        unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))
+        unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))?;
+        reindexing.into_iter().try_for_each(|base| Step::Go(Kind::Reindexing.path(&self.folder, base)).take())
     }
 
     /// Fails where what is no batch at `position` of the `i`th segment is whole all the same: Apache Kafka reads it.
@@ -497,6 +516,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
             "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
+            "reindexing" => drop(listing.reindexing.insert(base)),
             _ => (),
         }
     }

@@ -23,6 +23,8 @@ pub(super) enum Kind {
     TimeIndex,
     TxnIndex,
     Snapshot,
+    /// Empty, and klog's own: a start has begun to make indexes anew from this segment on, and those that are there may be a part of that work.
+    Reindexing,
 }
 
 impl Kind {
@@ -36,6 +38,7 @@ impl Kind {
             Kind::TimeIndex => "timeindex",
             Kind::TxnIndex => "txnindex",
             Kind::Snapshot => "snapshot",
+            Kind::Reindexing => "reindexing",
         }
     }
 

@@ -204,6 +204,23 @@ fn a_crash_amid_an_exchange_loses_nothing() {
     }
 }
 
+/// Their records would be there twice. What is in the way stands for a signal.
+#[test]
+fn old_segments_go_also_where_the_start_after_a_crash_is_cut_short() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = three_to_be_merged(folder.path());
+    let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
+    job.run(|made| made.steps(log.folder()).into_iter().take(4).try_for_each(|step| step.take()).map(|()| false)).expect("runs");
+    let (synced, in_the_way) = (OpenAs { recovery_point: log.end(), ..DIED }, log.folder().join(format!("{:020}.index", 2)));
+    drop(log);
+    std::fs::remove_file(&in_the_way).and_then(|()| std::fs::create_dir(&in_the_way)).expect("makes");
+    try_open(folder.path(), &small_config("compact"), synced).expect_err("the second segment does not go");
+    std::fs::remove_dir(in_the_way.with_extension("index.deleted")).expect("removes");
+    let log = open(folder.path(), &small_config("compact"), synced);
+    // The new one has nothing of that from offset 5, which is left for the next compaction.
+    assert_eq!(log.segments.iter().map(|segment| segment.base.get()).collect::<Vec<_>>(), [0, 5, 6, 7]);
+}
+
 /// The next run would take the old first segment for all that is left, and write it over the new one.
 #[test]
 fn a_step_of_an_exchange_that_fails_loses_nothing() {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::super::segment::Kind;
 use super::*;
 use crate::wire::records::BatchHeader;
 
@@ -316,6 +317,41 @@ fn what_was_aborted_stays_so_in_a_segment_that_is_half_removed() {
         assert!(matches!(append(&mut log, &batch(&[b"as a leader"], NOW.0)), Err(AppendError::Poisoned)), "{stuck}");
         assert_eq!(aborted_after_a_crash(log, folder.path()), [(0, 1)], "{stuck}");
     }
+}
+
+/// A file that cannot be written stands for a signal: both end a start on its way.
+#[test]
+fn what_was_aborted_stays_so_after_a_start_that_ended_amid_new_indexes() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (mut log, index) = with_aborted(folder.path(), |_| ());
+    log.roll(NOW).expect("rolls");
+    append(&mut log, &batch(&[b"in the second"], NOW.0)).expect("appends");
+    log.roll(NOW).expect("rolls");
+    let in_the_way = Kind::TimeIndex.path(log.folder(), offset(5));
+    log.close(NOW).expect("closes");
+    let lost = [index.with_extension("index"), index.clone(), in_the_way.with_extension("index"), in_the_way.clone()];
+    lost.iter().for_each(|path| std::fs::remove_file(path).expect("removes"));
+    std::fs::create_dir(&in_the_way).expect("makes");
+    try_open(folder.path(), &config(&[]), CLEAN).expect_err("the second segment gets no index");
+    std::fs::remove_dir(&in_the_way).expect("removes");
+    assert_eq!(aborted_after_a_crash(open(folder.path(), &config(&[]), CLEAN), folder.path()), [(0, 1)]);
+    assert!(!index.with_extension("reindexing").exists(), "the work is done");
+}
+
+/// The process died between making the next segment's file and the snapshot with which that begins.
+#[test]
+fn producers_outlive_the_segment_before_a_roll_that_was_cut_short() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
+    std::fs::write(Kind::Log.path(log.folder(), offset(1)), b"").expect("writes");
+    drop(log);
+    let mut log = open(folder.path(), &config(&[]), DIED);
+    log.advance_start(offset(1)).expect("trims");
+    log.housekeeping(NOW, offset(1), false).expect("works").removal.expect("a segment goes").run().expect("removes");
+    drop(log);
+    let mut log = open(folder.path(), &config(&[]), DIED);
+    assert_eq!(append(&mut log, &records(0, 0, &[b"a"])).expect("is known"), 0);
 }
 
 #[test]
