@@ -242,11 +242,13 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
     }
     let deleted: Vec<&str> =
         steps.iter().filter_map(|step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None }).collect();
-    let question = match deleted.is_empty() {
-        true if !shortened.is_empty() => format!("Keep fewer records of {}, also of those that are there?", list_of(shortened)),
-        true => format!("Take {taken} settings back?"),
-        false => format!("Delete {} with all records?", deleted.join(", ")),
-    };
+    let unset_count = taken - deleted.len();
+    let questions = [
+        (!deleted.is_empty()).then(|| format!("Delete {} with all records?", deleted.join(", "))),
+        (!shortened.is_empty()).then(|| format!("Keep fewer records of {}, also of those that are there?", list_of(shortened))),
+        (0 < unset_count).then(|| format!("Take {unset_count} settings back?")),
+    ];
+    let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
     Ok(session.confirm(talk, &question, yes)?)
 }
 
@@ -298,7 +300,7 @@ impl Step {
     fn keeps_less(&self) -> bool {
         let Step::Set { name, from: Some(from), to, .. } = self else { return false };
         // What is negative is no limit.
-        let limit = |text: &str| text.parse::<u64>().unwrap_or(u64::MAX);
+        let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
         let is_new = |policy: &str| !policy.is_empty() && !from.split(',').any(|before| before.trim() == policy);
         match name.as_str() {
             "retention.ms" | "retention.bytes" => limit(to) < limit(from),
