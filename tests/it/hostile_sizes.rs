@@ -6,7 +6,9 @@ use std::fs;
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::api::{k43_elect_leaders as k43, k45_alter_partition_reassignments as k45, k51_alter_user_scram_credentials as k51};
 use klog::wire::codec::{Version, Wire as _, Writer};
+use klog::wire::error::ErrorCode;
 
 use crate::cli_records::ok;
 use crate::raw::Raw;
@@ -170,4 +172,31 @@ fn no_short_request_takes_much_memory() {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// Each of them costs the controller hundreds of bytes, and what it commits is kept by all nodes for good.
+#[test]
+fn the_controller_takes_only_so_much_from_one_request() {
+    let node = Node::start();
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let mut users = |count: usize, salt_len: usize| {
+        let user = |number| k51::RequestUpsertion {
+            name: format!("u{number}"),
+            mechanism: 1,
+            iterations: 4096,
+            salt: vec![7; salt_len].into(),
+            salted_password: vec![7; 32].into(),
+        };
+        let request = k51::AlterUserScramCredentialsRequest { upsertions: (0..count).map(user).collect(), deletions: Vec::new() };
+        ErrorCode::from(raw.call(0, &request).results[0].error_code)
+    };
+    let mut codes = vec![users(10_001, 16), users(1, 1025), users(1, 1024)];
+    let named = k43::RequestTopicPartition { topic: "t".to_owned(), partitions: (0..=100_000).collect() };
+    let elect = k43::ElectLeadersRequest { topic_partitions: Some(vec![named]), ..Default::default() };
+    codes.push(raw.call(2, &elect).error_code.into());
+    let partitions = (0..=100_000).map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![1; 4]) }).collect();
+    let topics = vec![k45::RequestTopic { name: "t".to_owned(), partitions }];
+    codes.push(raw.call(0, &k45::AlterPartitionReassignmentsRequest { topics, ..Default::default() }).error_code.into());
+    let too_many = ErrorCode::PolicyViolation;
+    assert_eq!(codes, [too_many, ErrorCode::UnacceptableCredential, ErrorCode::from(0), too_many, too_many]);
 }

@@ -73,7 +73,7 @@ pub fn denied(kind: ResourceKind) -> ErrorCode {
 /// The code of a credential that stays as it is.
 pub fn credential(refusal: &CredentialRefusal) -> ErrorCode {
     match refusal {
-        CredentialRefusal::NoName | CredentialRefusal::Iterations { .. } => ErrorCode::UnacceptableCredential,
+        CredentialRefusal::NoName | CredentialRefusal::Iterations { .. } | CredentialRefusal::LongSalt => ErrorCode::UnacceptableCredential,
         CredentialRefusal::UnknownMechanism => ErrorCode::UnsupportedSaslMechanism,
         CredentialRefusal::NotThere => ErrorCode::ResourceNotFound,
         CredentialRefusal::Twice => ErrorCode::DuplicateResource,
@@ -86,6 +86,7 @@ pub fn control(error: &ControlError) -> ErrorCode {
         ControlError::NotController | ControlError::Lost => ErrorCode::NotController,
         ControlError::TimedOut | ControlError::Busy => ErrorCode::RequestTimedOut,
         ControlError::Stopping => ErrorCode::BrokerNotAvailable,
+        ControlError::TooLarge { .. } => ErrorCode::PolicyViolation,
     }
 }
 
@@ -93,9 +94,12 @@ pub fn control(error: &ControlError) -> ErrorCode {
 /// for that. Older ones give up for good at those of a controller.
 pub fn no_producer_id(error: &ControlError) -> ErrorCode {
     match error {
-        ControlError::NotController | ControlError::Lost | ControlError::TimedOut | ControlError::Busy | ControlError::Stopping => {
-            ErrorCode::CoordinatorLoadInProgress
-        }
+        ControlError::NotController
+        | ControlError::Lost
+        | ControlError::TimedOut
+        | ControlError::Busy
+        | ControlError::TooLarge { .. }
+        | ControlError::Stopping => ErrorCode::CoordinatorLoadInProgress,
     }
 }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::access::{Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas};
-use crate::types::limits::ACLS_REPEATED_MAX;
+use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
 
 use super::command::Refusal;
 use super::image::ClusterImage;
@@ -122,6 +122,9 @@ pub enum CredentialRefusal {
         /// How many were asked for.
         given: i32,
     },
+    /// The salt is too long.
+    #[error("The salt has more than {SALT_BYTES_MAX} bytes")]
+    LongSalt,
     /// Nothing to remove.
     #[error("Attempt to delete a user credential that does not exist")]
     NotThere,
@@ -167,6 +170,7 @@ fn check(image: &ClusterImage, change: &CredentialChange, is_sent_again: bool) -
     let credential = match &change.password {
         None if !is_sent_again && image.access().credential(&change.user, mechanism).is_none() => return Err(CredentialRefusal::NotThere),
         None => None,
+        Some(password) if SALT_BYTES_MAX < password.salt.len() => return Err(CredentialRefusal::LongSalt),
         Some(SaltedPassword { salt, salted, iterations }) => {
             let allowed = Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX;
             let given = *iterations;

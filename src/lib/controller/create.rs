@@ -1,5 +1,8 @@
 //! New topics and new partitions. Rules of Kafka's `ReplicationControlManager`; must never change the image.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{BrokerId, PartitionIndex, TopicName, limits};
 
@@ -52,13 +55,13 @@ pub(super) fn topics(
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<Created, Refusal>)> {
     let asked = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(partitions_asked(topic, rules.config)));
-    let mut placement = Placement::new(image);
+    let (mut placement, lookalikes) = (Placement::new(image), Lookalikes::new());
     once(topics, |topic| topic.name.clone(), |topic| format!("Topic '{}'", topic.name))
         .into_iter()
         .map(|(name, topic)| {
             let created = topic.and_then(|topic| match limits::PARTITIONS_PER_REQUEST_MAX < asked {
                 true => Err(Refusal::TooManyPartitions { asked }),
-                false => topics_one(image, topic, &mut placement, rules, records),
+                false => topics_one(image, topic, &lookalikes, &mut placement, rules, records),
             });
             (name, created)
         })
@@ -73,6 +76,7 @@ fn partitions_asked(topic: &NewTopic, config: &BrokerConfig) -> usize {
 fn topics_one(
     image: &ClusterImage,
     topic: &NewTopic,
+    lookalikes: &Lookalikes,
     placement: &mut Placement<'_>,
     rules: &mut Rules<'_>,
     records: &mut Vec<Record>,
@@ -80,7 +84,7 @@ fn topics_one(
     if let Some(made) = image.topic(&topic.name).filter(|made| topic.sending.is_some_and(|sending| sending.has_made(made.id))) {
         return Ok(made_before(made));
     }
-    let name = new_name(image, &topic.name)?;
+    let name = new_name(image, &topic.name, lookalikes)?;
     let mut settings = new_settings(image, topic, rules)?;
     let placed = if topic.assignments.is_empty() { place_new(topic, placement, rules)? } else { check_assignments(topic, placement)? };
     if let (Replication::AtMost(wanted), Some(replicas)) = (topic.replication, placed.first())
@@ -127,7 +131,10 @@ fn new_partition(index: i32, replicas: &[BrokerId], placement: &Placement<'_>) -
     Ok((index, Partition { replicas: replicas.to_vec(), isr, leader, ..Partition::default() }))
 }
 
-fn new_name(image: &ClusterImage, name: &str) -> Result<TopicName, Refusal> {
+/// The topics with a `.` or `_` in their names, by those that they have in metrics; made when a request first needs it.
+type Lookalikes = OnceCell<BTreeMap<String, TopicName>>;
+
+fn new_name(image: &ClusterImage, name: &str, lookalikes: &Lookalikes) -> Result<TopicName, Refusal> {
     let valid = TopicName::new(name)?;
     if name == "__cluster_metadata" {
         return Err(Refusal::Reserved { name: name.to_owned() });
@@ -135,12 +142,10 @@ fn new_name(image: &ClusterImage, name: &str) -> Result<TopicName, Refusal> {
     if image.topic(name).is_some() {
         return Err(Refusal::Exists { name: name.to_owned() });
     }
-    if name.contains(['.', '_']) {
-        let metric = |byte: u8| if byte == b'.' { b'_' } else { byte };
-        let same = |topic: &&std::sync::Arc<Topic>| topic.name.as_str().bytes().map(metric).eq(name.bytes().map(metric));
-        if let Some(other) = image.topics().find(same) {
-            return Err(Refusal::Collision { name: name.to_owned(), other: other.name.clone() });
-        }
+    let in_metrics = |name: &str| name.contains(['.', '_']).then(|| name.replace('.', "_"));
+    let all = || image.topics().filter_map(|topic| Some((in_metrics(topic.name.as_str())?, topic.name.clone()))).collect();
+    if let Some(other) = in_metrics(name).and_then(|own| lookalikes.get_or_init(all).get(&own)) {
+        return Err(Refusal::Collision { name: name.to_owned(), other: other.clone() });
     }
     Ok(valid)
 }

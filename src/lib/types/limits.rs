@@ -12,6 +12,12 @@ pub const DECODE_BYTES_PER_FRAME_BYTE: usize = 16;
 pub const FRAME_BYTES_MAX: usize = 104_857_600;
 /// How many partitions one CreateTopics or CreatePartitions request may make (Kafka's `MAX_PARTITIONS_PER_BATCH`).
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
+/// How many topics, resources with settings, credentials, quotas or access rules one request may make or change; Kafka's controller takes as many records.
+pub const CHANGES_PER_REQUEST_MAX: usize = 10_000;
+/// How many partitions one request for elections or reassignments may name: each has a copy of its topic's name in the command and in the reply.
+pub const NAMED_PARTITIONS_MAX: usize = 100_000;
+/// The longest salt of a SCRAM credential, in bytes: it is sent to whoever names the user.
+pub const SALT_BYTES_MAX: usize = 1 << 10;
 /// Leaders that go back to their preferred replicas at once (Kafka's `MAX_ELECTIONS_PER_IMBALANCE`).
 pub const ELECTIONS_PER_BALANCE_MAX: usize = 1_000;
 /// A node of several whose disk has less room has others lead: the largest request of the default settings, and the files that grow beside it.

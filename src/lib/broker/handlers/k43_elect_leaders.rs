@@ -2,7 +2,7 @@
 
 use crate::access::AclOperation;
 use crate::controller::{Command, Election, Refusal, Reply};
-use crate::types::limits::TOPIC_NAME_LEN_MAX;
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k43_elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult, ResponseReplicaElectionResult,
 };
@@ -18,7 +18,9 @@ const UNCLEAN: i8 = 1;
 /// Has other replicas lead; version 0 knows the preferred ones only.
 pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let failed = |code: ErrorCode| ElectLeadersResponse { error_code: code.code(), ..ElectLeadersResponse::default() };
-    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster) {
+    let named_count: usize = request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
+    let within_limit = if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
+    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster).and(within_limit) {
         // Version 0 has no place for an error of the whole.
         return ElectLeadersResponse {
             replica_election_results: refused(request.topic_partitions.unwrap_or_default(), code),

@@ -2,12 +2,13 @@
 
 use crate::access::AclOperation;
 use crate::controller::{Command, Reassigned, Reassignment, Refusal, Reply};
-use crate::types::limits::TOPIC_NAME_LEN_MAX;
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
 
 use super::super::context::Context;
+use super::super::quorum::ControlError;
 use super::super::rights::On;
 use super::super::to_wire;
 
@@ -21,8 +22,11 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassign
     if let Err(code) = cx.may(AclOperation::Alter, On::Cluster) {
         return AlterPartitionReassignmentsResponse { error_code: code.code(), ..answer };
     }
-    let command = Command::Reassign { partitions: asked(&request.topics), replication_may_change };
-    match cx.node.control(command).await {
+    let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= NAMED_PARTITIONS_MAX {
+        true => cx.node.control(Command::Reassign { partitions: asked(&request.topics), replication_may_change }).await,
+        false => Err(ControlError::TooLarge { limit: NAMED_PARTITIONS_MAX }),
+    };
+    match decided {
         Ok(Reply::Reassigned(rows)) => AlterPartitionReassignmentsResponse { responses: answered(cx, request.topics, rows), ..answer },
         Ok(other) => unreachable!("AlterPartitionReassignments is answered by Reassigned, not {other:?}"),
         Err(error) => AlterPartitionReassignmentsResponse {
