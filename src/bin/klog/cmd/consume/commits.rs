@@ -27,6 +27,8 @@ pub struct Commits {
     known: Positions,
     /// A commit whose answer is awaited while reading goes on.
     asked: Option<Asked>,
+    /// Whether a commit was refused as a stranger's, and nobody was told yet.
+    was_put_out: bool,
     talk: Talk,
 }
 
@@ -53,7 +55,7 @@ impl Commits {
     /// For a member with these settings.
     pub fn new(config: &ConsumerConfig, talk: Talk) -> Commits {
         let every = (config.group_id.is_some() && config.auto_commit).then_some(config.auto_commit_interval);
-        Commits { every, last: Instant::now(), known: Positions::new(), asked: None, talk }
+        Commits { every, last: Instant::now(), known: Positions::new(), asked: None, was_put_out: false, talk }
     }
 
     /// Whether it is time for the next one.
@@ -109,6 +111,11 @@ impl Commits {
         self.every.is_some() && positions.iter().any(|(tp, at)| self.known.get(tp) != Some(at))
     }
 
+    /// Whether the group has put us out since this was last asked. Who is busy with its reader may be let in again before it hears of that otherwise.
+    pub fn take_put_out(&mut self) -> bool {
+        std::mem::take(&mut self.was_put_out)
+    }
+
     /// What of these positions the group does not have.
     fn news(&self, consumer: &Consumer, mut positions: Positions) -> Positions {
         if self.every.is_none() {
@@ -135,11 +142,12 @@ impl Commits {
         Ok(again)
     }
 
-    fn refused(&self, error: ClientError) -> Result<Option<ClientError>, ClientError> {
+    fn refused(&mut self, error: ClientError) -> Result<Option<ClientError>, ClientError> {
         let refusal = Refusal::of(&error);
         if refusal == Refusal::Final {
             return Err(error);
         }
+        self.was_put_out |= matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
         self.talk.explain(format!("not committed: {error}"));
         Ok(Some(error).filter(|_| refusal == Refusal::ForNow))
     }
@@ -186,6 +194,16 @@ mod tests {
             assert_eq!(Refusal::of(&ClientError::broker("g", code, None)), expected, "{code}");
         }
         assert_eq!(Refusal::of(&ClientError::NoBroker { tried: Vec::new() }), Refusal::ForNow);
+    }
+
+    #[test]
+    fn a_member_that_was_put_out_remembers_that() {
+        let mut commits = Commits::new(&ConsumerConfig::default(), Talk::default());
+        for (code, was_put_out) in [(ErrorCode::IllegalGeneration, false), (ErrorCode::UnknownMemberId, true)] {
+            commits.refused(ClientError::broker("g", code, None)).unwrap();
+            assert_eq!(commits.take_put_out(), was_put_out, "{code}");
+        }
+        assert!(!commits.take_put_out());
     }
 
     #[test]

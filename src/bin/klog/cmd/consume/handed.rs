@@ -88,6 +88,8 @@ pub struct Handed {
     has_nowait: bool,
     /// Bytes that write(2) took.
     written: u64,
+    /// So many of them are known to be taken. Others may write into the same pipe, so more may lie there than the rest.
+    taken_len: u64,
     records: u64,
     /// Whether positions matter: only in a group.
     marked: bool,
@@ -118,6 +120,7 @@ impl Handed {
             step_bytes: if marked && kind != Kind::Other { 1 } else { FLUSH_BYTES },
             has_nowait: kind != Kind::Other,
             written: 0,
+            taken_len: 0,
             records: 0,
             marked,
             marks: VecDeque::new(),
@@ -222,8 +225,8 @@ impl Handed {
     }
 
     /// Whether something lies there for a reader that may still take it, and is not among the [positions](Handed::positions).
-    pub fn is_untaken(&self) -> bool {
-        0 < self.unread() && !self.reader_is_gone()
+    pub fn is_untaken(&mut self) -> bool {
+        !self.see_taken() && !self.reader_is_gone()
     }
 
     /// Gives whether all of the buffer is written.
@@ -302,8 +305,9 @@ impl Handed {
         let unread = self.unread();
         // Race: a reader that goes empties a socket, so it has to be there after the socket was seen empty.
         let is_known = self.kind != Kind::Socket || unread == 0 && !self.reader_is_gone();
-        self.settle(self.written.saturating_sub(if is_known { unread } else { PIPE_BYTES_MAX as u64 }));
-        unread == 0
+        self.taken_len = self.taken_len.max(self.written.saturating_sub(if is_known { unread } else { PIPE_BYTES_MAX as u64 }));
+        self.settle(self.taken_len);
+        unread == 0 || self.taken_len == self.written
     }
 
     /// Gives whether the reader has taken all of it in time.
@@ -437,6 +441,14 @@ mod tests {
         out.flush().unwrap();
         reader.read_exact(&mut [0; 2]).unwrap();
         assert_eq!(out.positions(), BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))]));
+    }
+
+    #[test]
+    fn what_others_write_into_the_pipe_is_not_waited_for() {
+        let (_reader, mut out) = pipe();
+        rustix::io::write(&out.file, b"another's").unwrap();
+        assert_eq!(out.flush().unwrap(), Passed::All);
+        assert!(!out.is_untaken());
     }
 
     #[test]

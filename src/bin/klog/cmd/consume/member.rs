@@ -119,7 +119,15 @@ impl Reading<'_> {
         }
         if 0 < self.printer.printed && self.commits.lacks(&positions) {
             self.talk.warn("the last commit was not taken, for we are out of the group or the topic is gone: records may come again");
+        } else if self.commits.take_put_out() {
+            self.tell_put_out();
         }
         Ok(())
+    }
+
+    pub(super) fn tell_put_out(&mut self) {
+        self.commits.take_put_out();
+        let why = "the group has put us out, as it does where it waits for the reader for max.poll.interval.ms";
+        self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
     }
 }

@@ -351,12 +351,14 @@ impl Reading<'_> {
                     // The last commit says it all: until the next poll, which never comes, the partitions are ours.
                     () = stop.wait() => return Ok(false),
                 }
+                if self.commits.take_put_out() {
+                    self.tell_put_out();
+                }
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
             }
             Event::Lost(partitions) => {
-                let why = "the group has put us out, as it does where nothing is taken for max.poll.interval.ms";
-                self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
+                self.tell_put_out();
                 self.lose(&partitions, plan, self.consumer.assignment().is_empty());
             }
             Event::Remade(partitions) => self.remade(&partitions, plan)?,
