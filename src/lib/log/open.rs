@@ -185,7 +185,7 @@ impl Log {
                 && listing.reindexing.first().is_none_or(|from| base < *from);
             // The active one is read from its start, too, where it has no index; that of a short one never gets an entry.
             let is_long = |lens: &FileLens| u64::from(self.config.topic.index_interval_bytes) < lens.log;
-            let is_read_anew = !indexed || last && listing.segments.get(&base).is_some_and(|lens| lens.index == 0 && is_long(lens));
+            let is_read_anew = !indexed || last && listing.segments.get(&base).is_some_and(|lens| !lens.has_index && is_long(lens));
             if is_read_anew && reindexing.first().is_none_or(|from| base < *from) {
                 // A disk that takes no such file takes no index either.
                 let _ = std::fs::File::create(Kind::Reindexing.path(&self.folder, base));
