@@ -6,7 +6,7 @@
 //! ```
 //! Only what was taken counts, and the kernel says how much still lies in the pipe. So that `| head -2` takes two and not a whole pipe's
 //! worth, the first records go through the pipe one at a time, each after the one before was taken. Then the steps grow, as far as the reader
-//! keeps up: a slow one is never given much, which a rebalance would have to wait for.
+//! keeps up, for a rebalance has to wait for what is on its way. A quick reader that turns slow has one large step and a pipe's worth before it.
 //!
 //! Some programs give their children a socket instead, as Node.js does. What lies in one is thrown away with its reader, so only what
 //! was seen to be taken counts then.
@@ -25,7 +25,7 @@ use rustix::io::{Errno, ReadWriteFlags, pwritev2};
 
 use crate::output::{is_abandoned, on_stdout};
 
-/// When the buffer is written.
+/// The largest step, in bytes: the buffer is written then at the latest.
 const FLUSH_BYTES: usize = 256 << 10;
 /// How many records go through a pipe one at a time.
 const ONE_BY_ONE: u64 = 1000;
