@@ -8,9 +8,9 @@ use std::sync::Arc;
 use crate::access::{Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas};
 use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
 
-use super::command::Refusal;
 use super::image::ClusterImage;
 use super::record::Record;
+use super::refusal::Refusal;
 
 /// What the cluster knows of its clients. Shared between images until it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use crate::config::{self, ConfigError, Key, Kind, Layers, Scope, Settings};
 use crate::types::limits::TEXT_BYTES_MAX;
 
-use super::command::{Altered, Change, ConfigChange, Operation, Refusal, Resource};
+use super::command::{Change, ConfigChange, Operation, Resource};
 use super::create::check_together;
 use super::decide::{Rules, once};
 use super::image::ClusterImage;
 use super::record::Record;
+use super::refusal::Refusal;
+use super::reply::Altered;
 
 /// Decides AlterConfigs and IncrementalAlterConfigs. A resource changes as a whole or not at all.
 pub(super) fn configs(

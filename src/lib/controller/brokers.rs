@@ -13,10 +13,11 @@
 use crate::types::{BrokerEpoch, BrokerId};
 
 use super::change::{Electorate, Next};
-use super::command::{BrokerLife, Logs, Refusal, Registration};
+use super::command::{BrokerLife, Logs, Registration};
 use super::decide::Rules;
 use super::image::{Broker, ClusterImage, Partition};
 use super::record::Record;
+use super::refusal::Refusal;
 
 /// Decides RegisterBroker.
 pub(super) fn register(

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{BrokerId, PartitionIndex, TopicName, limits};
 
-use super::command::{Assignment, Created, Grown, MorePartitions, NewTopic, Refusal, Replication, Resource};
+use super::command::{Assignment, MorePartitions, NewTopic, Replication, Resource};
 use super::decide::{Rules, once};
 use super::image::{ClusterImage, Partition, Topic};
 use super::placement::Placement;
 use super::record::Record;
+use super::refusal::Refusal;
+use super::reply::{Created, Grown};
 
 impl NewTopic {
     /// A topic with the node's defaults, as it is made when a client asks for one that is not there. The broker's own topics have settings of

@@ -6,9 +6,11 @@ use std::collections::BTreeSet;
 use crate::config::{BrokerConfig, Settings};
 use crate::types::{ProducerId, TopicId, Uuid, limits};
 
-use super::command::{Command, Refusal, Removed, Reply, TopicKey};
+use super::command::{Command, TopicKey};
 use super::image::ClusterImage;
 use super::record::Record;
+use super::refusal::Refusal;
+use super::reply::{Removed, Reply};
 use super::{access, alter, brokers, create, elect, isr, reassign};
 
 /// With one of so many blocks the producer ids of a cluster begin: nine digits can still be read and typed.

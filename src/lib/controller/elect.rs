@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use crate::types::{BrokerId, PartitionIndex, limits};
 
 use super::change::{Electorate, Next};
-use super::command::{Elected, Election, Refusal, Resource};
+use super::command::{Election, Resource};
 use super::decide::Rules;
 use super::image::{ClusterImage, Partition, Topic};
 use super::record::Record;
+use super::refusal::Refusal;
+use super::reply::Elected;
 
 /// Decides ElectLeaders.
 pub(super) fn leaders(

@@ -7,10 +7,12 @@ use crate::types::BrokerId;
 
 use super::brokers::known;
 use super::change::{Electorate, Next};
-use super::command::{BrokerLife, Ineligibility, IsrAnswer, IsrChange, Refusal};
+use super::command::{BrokerLife, IsrChange};
 use super::decide::Rules;
 use super::image::{ClusterImage, Partition};
 use super::record::Record;
+use super::refusal::{Ineligibility, Refusal};
+use super::reply::IsrAnswer;
 
 /// Decides AlterPartitions.
 pub(super) fn alter(

@@ -18,16 +18,19 @@ mod placement;
 mod properties;
 mod reassign;
 mod record;
+mod refusal;
+mod reply;
 #[cfg(test)]
 mod tests;
 
 pub use access::{Access, CredentialChange, CredentialRefusal, QuotaChange, SaltedPassword};
 pub use command::{
-    Altered, Assignment, BrokerLife, Change, Command, ConfigChange, Created, Drained, Elected, Election, Grown, Ineligibility, IsrAnswer,
-    IsrChange, Logs, MorePartitions, NewTopic, Operation, Reassigned, Reassignment, Refusal, Registration, Removed, Replication, Reply,
-    Resource, Sending, TopicKey,
+    Assignment, BrokerLife, Change, Command, ConfigChange, Election, IsrChange, Logs, MorePartitions, NewTopic, Operation, Reassignment,
+    Registration, Replication, Resource, Sending, TopicKey,
 };
 pub use decide::{Decision, Rules, decide, first_records};
 pub use image::{Broker, ClusterImage, Partition, Topic};
 pub use leases::{Leases, Silent};
 pub use record::{Record, RecordError};
+pub use refusal::{Ineligibility, Refusal};
+pub use reply::{Altered, Created, Drained, Elected, Grown, IsrAnswer, Reassigned, Removed, Reply};

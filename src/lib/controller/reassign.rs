@@ -9,12 +9,14 @@ use std::collections::BTreeSet;
 use crate::types::{BrokerId, PartitionIndex};
 
 use super::change::{Electorate, Next};
-use super::command::{Drained, Reassigned, Reassignment, Refusal};
+use super::command::Reassignment;
 use super::create::check_replicas;
 use super::decide::Rules;
 use super::image::{ClusterImage, Partition};
 use super::placement::Placement;
 use super::record::Record;
+use super::refusal::Refusal;
+use super::reply::{Drained, Reassigned};
 
 /// Decides Reassign.
 pub(super) fn partitions(
