@@ -96,7 +96,7 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
                         format!("{name} has whole records at byte {position} as Kafka wrote them before 0.11, which klog cannot read");
                     return Err(io::Error::new(io::ErrorKind::Unsupported, text));
                 }
-                let end = next_batch(&mut bytes, position, last_offset)?;
+                let end = next_batch(&mut bytes, position, last_offset, segment_base)?;
                 let bytes_len = end.unwrap_or(bytes.file_len) - position;
                 let piece = match end.is_none() && bytes.is_zero(position)? {
                     true => Piece::Room { position, bytes_len },
@@ -164,7 +164,7 @@ fn next_base(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<O
     if let Ok(next) = batch_at(bytes, position, last_offset)? {
         return Ok(Some(next.header().base_offset));
     }
-    let Some(behind) = next_batch(bytes, position, last_offset)? else { return Ok(None) };
+    let Some(behind) = next_batch(bytes, position, last_offset, None)? else { return Ok(None) };
     Ok(batch_at(bytes, behind, last_offset)?.ok().map(|next| next.header().base_offset))
 }
 
@@ -187,9 +187,32 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
     Ok(checked.map_err(|error| error.to_string()))
 }
 
-/// Where the first whole batch behind `position` begins.
-fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
-    let mut from = position + 1;
+/// Where the log goes on behind the damage at `position`. A record's value may hold whole batches, so what lies within the length that a
+/// header there says counts only where that length is shown to be wrong. Where the header is lost too, nothing tells such a value from the log.
+fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64, segment_base: Option<i64>) -> io::Result<Option<u64>> {
+    let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
+    // Noise may read as a header, but hardly as one with an offset that fits.
+    let least = last_offset.saturating_add(1).max(segment_base.unwrap_or(0));
+    let fits = |header: &BatchHeader| (least..=least.saturating_add(OFFSETS_MAX)).contains(&header.base_offset);
+    let Some(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?).ok().filter(fits) else { return Ok(Some(first)) };
+    let said_end = position + damaged.total_len() as u64;
+    // No checksum is over the length.
+    if said_end <= first || damaged.is_checksum_of(bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?) {
+        return Ok(Some(first));
+    }
+    let mut found = Some(first);
+    while let Some(place) = found.filter(|place| *place < said_end) {
+        let next = BatchHeader::read(bytes.at(place, HEADER_BYTES)?).map_err(io::Error::other)?;
+        if damaged.last_offset().checked_add(1) == Some(next.base_offset) {
+            break;
+        }
+        found = first_batch_from(bytes, place + next.total_len() as u64, last_offset)?;
+    }
+    Ok(found)
+}
+
+/// Where the first whole batch from there on begins.
+fn first_batch_from(bytes: &mut Bytes, mut from: u64, last_offset: i64) -> io::Result<Option<u64>> {
     while from + (HEADER_BYTES as u64) <= bytes.file_len {
         let window = bytes.at(from, CHUNK_BYTES)?;
         let places: Vec<u64> = memchr::memchr_iter(MAGIC, window.get(MAGIC_AT..).unwrap_or_default()).map(|at| from + at as u64).collect();
@@ -258,9 +281,9 @@ mod tests {
     use super::*;
     use crate::wire::records::{BatchBuilder, BatchMut, BatchOptions};
 
-    fn batch(at: i64, value: &str) -> Vec<u8> {
+    fn batch(at: i64, value: impl AsRef<[u8]>) -> Vec<u8> {
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        builder.append(1000, None, Some(value.as_bytes()), &[]).expect("room");
+        builder.append(1000, None, Some(value.as_ref()), &[]).expect("room");
         let mut bytes = builder.finish();
         BatchMut::new(&mut bytes).expect("a batch").set_base_offset(at);
         bytes
@@ -310,5 +333,25 @@ mod tests {
         // More than one window of it.
         let much = vec![2; 3 * CHUNK_BYTES];
         check(&[&a, &much, &c], &["batch 0", &format!("damage {}", much.len()), "batch 2"]);
+    }
+
+    #[test]
+    fn a_batch_that_is_a_records_value_is_none_of_the_log() {
+        let (a, c) = (batch(0, "a"), batch(2, "c"));
+        let outer = batch(1, [&batch(5000, "inner")[..], &batch(5001, "inner"), &[b'.'; 100]].concat());
+        let torn = &outer[..outer.len() - 50];
+        check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
+        check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
+        check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+    }
+
+    #[test]
+    fn a_length_that_is_too_large_hides_no_batch() {
+        let (a, mut long) = (batch(0, "a"), batch(1, "b"));
+        long[9] ^= 1;
+        let long_len = format!("damage {}", long.len());
+        check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
+        long[HEADER_BYTES] ^= 1;
+        check(&[&a, &long, &batch(2, "c")], &["batch 0", &long_len, "batch 2"]);
     }
 }
