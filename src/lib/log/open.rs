@@ -183,13 +183,8 @@ impl Log {
             let next = self.segments.get(i + 1).map(|next| next.base);
             let indexed = listing.segments.get(&base).is_none_or(|lens| last || is_indexed(&self.folder, base, lens))
                 && listing.reindexing.first().is_none_or(|from| base < *from);
-            // The active one is read from its start, too, where it has no index; that of a short one never gets an entry.
-            let is_long = |lens: &FileLens| u64::from(self.config.topic.index_interval_bytes) < lens.log;
-            let is_read_anew = !indexed || last && listing.segments.get(&base).is_some_and(|lens| !lens.has_index && is_long(lens));
-            if is_read_anew && reindexing.first().is_none_or(|from| base < *from) {
-                // A disk that takes no such file takes no index either.
-                let _ = std::fs::File::create(Kind::Reindexing.path(&self.folder, base));
-                reindexing.insert(base);
+            if !indexed || last && self.open_lacks_index(base, listing) {
+                self.open_note_reindexing(base, &mut reindexing);
             }
             // An empty file may be what a roll left that came to nothing, and records followed here.
             let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
@@ -227,6 +222,20 @@ impl Log {
         }
         unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))?;
         reindexing.into_iter().try_for_each(|base| Step::Go(Kind::Reindexing.path(&self.folder, base)).take())
+    }
+
+    /// Whether the active segment is read from its start for want of an index. That of a short one never gets an entry.
+    fn open_lacks_index(&self, base: Offset, listing: &Listing) -> bool {
+        listing.segments.get(&base).is_some_and(|lens| !lens.has_index && u64::from(self.config.topic.index_interval_bytes) < lens.log)
+    }
+
+    /// Tells the next start, should this one be interrupted, not to trust indexes from this segment on, unless an earlier note does.
+    fn open_note_reindexing(&self, base: Offset, noted: &mut BTreeSet<Offset>) {
+        if noted.first().is_none_or(|from| base < *from) {
+            // A disk that takes no such file takes no index either.
+            let _ = std::fs::File::create(Kind::Reindexing.path(&self.folder, base));
+            noted.insert(base);
+        }
     }
 
     /// Fails where what is no batch at `position` of the `i`th segment is whole all the same: Apache Kafka reads it.
