@@ -70,13 +70,27 @@ impl Acls {
     }
 
     /// The rules about something: those of its name, those of everything, and those of each beginning of its name.
-    fn about<'a>(&'a self, kind: ResourceKind, name: &'a str) -> impl Iterator<Item = &'a Rule> {
+    fn about<'a>(&'a self, kind: ResourceKind, name: &'a str) -> impl Iterator<Item = &'a BTreeSet<Rule>> {
         let literal = self.literal.get(&kind);
         let own = literal.and_then(|named| named.get(name));
         let of_all = literal.and_then(|named| named.get(ANY)).filter(|_| name != ANY);
         let prefixes = self.prefixed.get(&kind).into_iter().flat_map(move |named| beginnings(named, name));
-        own.into_iter().chain(of_all).chain(prefixes).flatten()
+        own.into_iter().chain(of_all).chain(prefixes)
     }
+}
+
+/// Those of some rules that name a user, or everybody. Where each of many users has a rule about all topics, the others are most of them.
+fn naming<'a>(rules: &'a BTreeSet<Rule>, user: &'a str) -> impl Iterator<Item = &'a Rule> {
+    [user, ANY].into_iter().flat_map(|user| {
+        // The least of all rules that this principal can have.
+        let first = Rule {
+            principal: [USER_PREFIX, user].concat(),
+            host: String::new(),
+            operation: AclOperation::All,
+            permission: Permission::Deny,
+        };
+        rules.range(&first..).take_while(move |rule| rule.principal == first.principal)
+    })
 }
 
 /// What stands under each beginning of a name, the longest first. From a neighbour that is none it goes on at what both have in common:
@@ -150,8 +164,7 @@ impl Authorizer {
             return true;
         }
         let (mut is_ruled, mut is_allowed) = (false, false);
-        for rule in acls.about(kind, name) {
-            is_ruled = true;
+        for rule in acls.about(kind, name).inspect(|_| is_ruled = true).flat_map(|rules| naming(rules, asker.user)) {
             match rule.permission {
                 Permission::Deny if rule.names(operation) && rule.is_for(asker) => return false,
                 Permission::Allow if !is_allowed => {
@@ -201,6 +214,15 @@ mod tests {
         assert_eq!(Authorizer::default().allows(&acls, alice, operation, kind, name), expected, "{rules:?}");
         let of_alice = Authorizer { super_users: BTreeSet::from(["alice".to_owned()]), open: false };
         assert!(of_alice.allows(&acls, alice, operation, kind, name));
+    }
+
+    #[test]
+    fn a_question_does_not_go_through_the_rules_of_others() {
+        let mut acls = Acls::default();
+        (0..1000).for_each(|number| acls.insert(&Acl::of_words(&format!("allow u{number} * read topic *"))));
+        acls.insert(&Acl::of_words("deny * * write topic *"));
+        let rules = acls.about(ResourceKind::Topic, "t").next().expect("there are some");
+        assert_eq!(naming(rules, "u7").map(|rule| rule.principal.as_str()).collect::<Vec<_>>(), ["User:u7", "User:*"]);
     }
 
     #[test]
