@@ -6,11 +6,12 @@ use std::fs;
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::api::{k27_write_txn_markers as k27, k49_alter_client_quotas as k49};
 use klog::wire::api::{k43_elect_leaders as k43, k45_alter_partition_reassignments as k45, k51_alter_user_scram_credentials as k51};
 use klog::wire::codec::{Version, Wire as _, Writer};
 use klog::wire::error::ErrorCode;
 
-use crate::cli_records::ok;
+use crate::cli_records::{check, ok};
 use crate::raw::Raw;
 use crate::support::Node;
 
@@ -193,10 +194,45 @@ fn the_controller_takes_only_so_much_from_one_request() {
     let mut codes = vec![users(10_001, 16), users(1, 1025), users(1, 1024)];
     let named = k43::RequestTopicPartition { topic: "t".to_owned(), partitions: (0..=100_000).collect() };
     let elect = k43::ElectLeadersRequest { topic_partitions: Some(vec![named]), ..Default::default() };
-    codes.push(raw.call(2, &elect).error_code.into());
+    let elected = raw.call(2, &elect);
+    codes.push(elected.error_code.into());
+    let words = elected.replica_election_results[0].partition_result[0].error_message.as_deref();
+    assert_eq!(words, Some("one request makes or changes at most 100000 of these: send several"));
     let partitions = (0..=100_000).map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![1; 4]) }).collect();
     let topics = vec![k45::RequestTopic { name: "t".to_owned(), partitions }];
     codes.push(raw.call(0, &k45::AlterPartitionReassignmentsRequest { topics, ..Default::default() }).error_code.into());
     let too_many = ErrorCode::PolicyViolation;
     assert_eq!(codes, [too_many, ErrorCode::UnacceptableCredential, ErrorCode::from(0), too_many, too_many]);
+}
+
+#[test]
+fn the_controller_takes_only_so_much_text_from_one_request() {
+    let node = Node::start();
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let mut quotas = |count: usize, name_len: usize| {
+        let entry = |number| k49::RequestEntry {
+            entity: vec![k49::RequestEntity { entity_type: "user".to_owned(), entity_name: Some(format!("{number:0name_len$}")) }],
+            ops: vec![k49::RequestOp { key: "producer_byte_rate".to_owned(), value: 1e6, remove: false }],
+        };
+        let request = k49::AlterClientQuotasRequest { entries: (0..count).map(entry).collect(), validate_only: false };
+        let first = raw.call(0, &request).entries.swap_remove(0);
+        (ErrorCode::from(first.error_code), first.error_message.unwrap_or_default())
+    };
+    let told = |text: &str| (ErrorCode::PolicyViolation, text.to_owned());
+    assert_eq!(quotas(600, LONG_TEXT_BYTES), told("names and values in one request have at most 16 MiB: send several"));
+    assert_eq!(quotas(10_001, 5), told("one request makes or changes at most 10000 of these: send several"));
+    assert_eq!(quotas(10_000, 5).0, ErrorCode::None);
+}
+
+#[test]
+fn a_partition_that_is_named_again_and_again_gets_one_marker() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let topic = k27::RequestTopic { name: "t".to_owned(), partition_indexes: vec![0; 500] };
+    let marker = k27::RequestMarker { producer_id: 7, topics: vec![topic; 2], ..Default::default() };
+    let answer = Raw::connect(node.address()).unwrap().call(1, &k27::WriteTxnMarkersRequest { markers: vec![marker] });
+    let codes: Vec<i16> = answer.markers[0].topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code).collect();
+    assert_eq!(codes, [0]);
+    ok(&node, &["produce", "t"], b"a\n");
+    check(&node, &["consume", "t", "-e", "-f", "%o"], "1");
 }

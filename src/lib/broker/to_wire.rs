@@ -86,7 +86,7 @@ pub fn control(error: &ControlError) -> ErrorCode {
         ControlError::NotController | ControlError::Lost => ErrorCode::NotController,
         ControlError::TimedOut | ControlError::Busy => ErrorCode::RequestTimedOut,
         ControlError::Stopping => ErrorCode::BrokerNotAvailable,
-        ControlError::TooLarge { .. } => ErrorCode::PolicyViolation,
+        ControlError::TooLarge(_) => ErrorCode::PolicyViolation,
     }
 }
 
@@ -98,7 +98,7 @@ pub fn no_producer_id(error: &ControlError) -> ErrorCode {
         | ControlError::Lost
         | ControlError::TimedOut
         | ControlError::Busy
-        | ControlError::TooLarge { .. }
+        | ControlError::TooLarge(_)
         | ControlError::Stopping => ErrorCode::CoordinatorLoadInProgress,
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::access::{Acl, AclFilter};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId, Uuid, limits};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId, Uuid};
 
 use super::access::{CredentialChange, QuotaChange};
 
@@ -226,36 +226,6 @@ pub struct Sending {
     pub earlier_count: u16,
     /// Which of the topics in the request this is.
     pub item: u16,
-}
-
-impl Command {
-    /// Whether a client asks for more changes at once than [`limits::CHANGES_PER_REQUEST_MAX`].
-    pub fn is_too_large(&self) -> bool {
-        let count = match self {
-            Command::CreateTopics { topics, .. } => topics.len(),
-            Command::AlterConfigs { changes, .. } => changes.len(),
-            Command::AlterCredentials { changes, .. } => changes.len(),
-            Command::AlterQuotas { changes, .. } => changes.len(),
-            Command::CreateAcls(acls) => acls.len(),
-            // These change no more than there is, or have a limit of their own.
-            Command::RegisterBroker(_)
-            | Command::UnfenceBroker(_)
-            | Command::FenceBroker(_)
-            | Command::BeginShutdown(_)
-            | Command::EndShutdown(_)
-            | Command::UnregisterBroker { .. }
-            | Command::AlterPartitions { .. }
-            | Command::Reassign { .. }
-            | Command::BalanceLeaders
-            | Command::Drain { .. }
-            | Command::DeleteTopics { .. }
-            | Command::CreatePartitions { .. }
-            | Command::ElectLeaders { .. }
-            | Command::AllocateProducerIds
-            | Command::DeleteAcls(_) => 0,
-        };
-        limits::CHANGES_PER_REQUEST_MAX < count
-    }
 }
 
 impl Sending {

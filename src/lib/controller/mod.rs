@@ -20,6 +20,7 @@ mod reassign;
 mod record;
 mod refusal;
 mod reply;
+mod size;
 #[cfg(test)]
 mod tests;
 
@@ -34,3 +35,4 @@ pub use leases::{Leases, Silent};
 pub use record::{Record, RecordError};
 pub use refusal::{Ineligibility, Refusal};
 pub use reply::{Altered, Created, Drained, Elected, Grown, IsrAnswer, Reassigned, Removed, Reply};
+pub use size::{TooLarge, check_size};

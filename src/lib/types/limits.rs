@@ -14,6 +14,8 @@ pub const FRAME_BYTES_MAX: usize = 104_857_600;
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 /// How many topics, resources with settings, credentials, quotas or access rules one request may make or change; Kafka's controller takes as many records.
 pub const CHANGES_PER_REQUEST_MAX: usize = 10_000;
+/// How many bytes the names and values of those changes may have together; the controller holds several copies of each.
+pub const CHANGES_TEXT_BYTES_MAX: usize = 16 << 20;
 /// How many partitions one request for elections or reassignments may name: each has a copy of its topic's name in the command and in the reply.
 pub const NAMED_PARTITIONS_MAX: usize = 100_000;
 /// The longest salt of a SCRAM credential, in bytes: it is sent to whoever names the user.

@@ -1,7 +1,7 @@
 //! Key 43, ElectLeaders.
 
 use crate::access::AclOperation;
-use crate::controller::{Command, Election, Refusal, Reply};
+use crate::controller::{Command, Election, Refusal, Reply, TooLarge};
 use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k43_elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult, ResponseReplicaElectionResult,
@@ -21,11 +21,12 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
     let named_count: usize = request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
     let within_limit = if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
     if let Err(code) = cx.may(AclOperation::Alter, On::Cluster).and(within_limit) {
-        // Version 0 has no place for an error of the whole.
-        return ElectLeadersResponse {
-            replica_election_results: refused(request.topic_partitions.unwrap_or_default(), code),
-            ..failed(code)
-        };
+        // Version 0 has no place for an error of the whole, and none has one for words: the first partition gets them.
+        let mut results = refused(request.topic_partitions.unwrap_or_default(), code);
+        if let Some(first) = results.iter_mut().flat_map(|row| &mut row.partition_result).next().filter(|_| within_limit == Err(code)) {
+            first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
+        }
+        return ElectLeadersResponse { replica_election_results: results, ..failed(code) };
     }
     let election = match request.election_type {
         PREFERRED => Election::Preferred,

@@ -1,14 +1,13 @@
 //! Key 45, AlterPartitionReassignments (KIP-455).
 
 use crate::access::AclOperation;
-use crate::controller::{Command, Reassigned, Reassignment, Refusal, Reply};
+use crate::controller::{Command, Reassigned, Reassignment, Refusal, Reply, TooLarge};
 use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
 
 use super::super::context::Context;
-use super::super::quorum::ControlError;
 use super::super::rights::On;
 use super::super::to_wire;
 
@@ -24,7 +23,7 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassign
     }
     let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= NAMED_PARTITIONS_MAX {
         true => cx.node.control(Command::Reassign { partitions: asked(&request.topics), replication_may_change }).await,
-        false => Err(ControlError::TooLarge { limit: NAMED_PARTITIONS_MAX }),
+        false => Err(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.into()),
     };
     match decided {
         Ok(Reply::Reassigned(rows)) => AlterPartitionReassignmentsResponse { responses: answered(cx, request.topics, rows), ..answer },

@@ -8,8 +8,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::client::peer::Lane;
-use crate::controller::{BrokerLife, Command, Ineligibility, IsrAnswer, IsrChange, Logs, NewTopic, Refusal, Registration, Reply};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId, limits};
+use crate::controller::{
+    BrokerLife, Command, Ineligibility, IsrAnswer, IsrChange, Logs, NewTopic, Refusal, Registration, Reply, TooLarge, check_size,
+};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::api::k30001_control::{
     Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, Heartbeat, IsrMember, LATER, NOT_CONTROLLER,
     PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
@@ -45,11 +47,8 @@ pub enum ControlError {
     #[error("the controller has too much to do")]
     Busy,
     /// The command is more than the controller takes at once.
-    #[error("one request makes or changes at most {limit} of these: send several")]
-    TooLarge {
-        /// How many things it may be about.
-        limit: usize,
-    },
+    #[error(transparent)]
+    TooLarge(#[from] TooLarge),
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
@@ -63,8 +62,8 @@ impl Node {
     pub async fn control(self: &Arc<Self>, command: Command) -> Result<Reply, ControlError> {
         let deadline = Instant::now() + ASK_MAX;
         match to_request(&command) {
-            None if command.is_too_large() => Err(ControlError::TooLarge { limit: limits::CHANGES_PER_REQUEST_MAX }),
             None => {
+                check_size(&command)?;
                 let done = self.decide_here(command).await?;
                 self.see(done, deadline).await
             }
@@ -420,7 +419,7 @@ pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRe
     Some(answered.unwrap_or_else(|error| {
         let outcome = match error {
             ControlError::NotController | ControlError::Lost | ControlError::Stopping => NOT_CONTROLLER,
-            ControlError::Busy | ControlError::TimedOut | ControlError::TooLarge { .. } => LATER,
+            ControlError::Busy | ControlError::TimedOut | ControlError::TooLarge(_) => LATER,
         };
         ControlResponse { outcome, leader, ..ControlResponse::default() }
     }))

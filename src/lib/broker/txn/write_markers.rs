@@ -1,6 +1,7 @@
 //! The markers that end transactions, written into the partitions that this node leads. Owns which partition gets which and what became of
 //! it; must never know why a transaction ends.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use crate::log::{EndTxn, ValidBatch};
 use crate::replica::Acks;
 use crate::types::{Clock as _, PartitionIndex, Tick};
 use crate::wire::api::k27_write_txn_markers::{
-    RequestMarker, ResponseMarker, ResponsePartition, ResponseTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use crate::wire::error::ErrorCode;
 
@@ -44,13 +45,15 @@ impl Node {
         let mut begun = Vec::new();
         for marker in request.markers {
             let end = end_of(&marker);
-            let mut topics = Vec::with_capacity(marker.topics.len());
-            for topic in marker.topics {
-                let mut marked = Vec::with_capacity(topic.partition_indexes.len());
-                for index in topic.partition_indexes {
-                    marked.push((index, self.mark(&topic.name, index, &end).await));
+            let mut topics = Vec::new();
+            for (name, indexes) in each_once(marker.topics) {
+                let mut marked = Vec::with_capacity(indexes.len());
+                for index in indexes {
+                    marked.push((index, self.mark(&name, index, &end).await));
+                    // A request may have millions of them, and others need the thread.
+                    tokio::task::consume_budget().await;
                 }
-                topics.push((topic.name, marked));
+                topics.push((name, marked));
             }
             begun.push((marker.producer_id, topics));
         }
@@ -117,6 +120,15 @@ impl Node {
         }
         to_wire::outcome(partition.committed(written.end(), written.epoch, self.clock.tick(), deadline).await)
     }
+}
+
+/// A partition that is named twice gets one marker and one answer, as in Kafka.
+fn each_once(topics: Vec<RequestTopic>) -> BTreeMap<String, BTreeSet<i32>> {
+    let mut named = BTreeMap::<_, BTreeSet<_>>::new();
+    for topic in topics {
+        named.entry(topic.name).or_default().extend(topic.partition_indexes);
+    }
+    named
 }
 
 fn end_of(marker: &RequestMarker) -> EndTxn {

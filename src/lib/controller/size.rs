@@ -1,0 +1,92 @@
+//! How much a client may ask of the controller at once. What is committed is kept by all nodes, and nobody is fenced or elected while a
+//! command is decided. Must never look at the image: this is asked before a command waits for its turn.
+
+use crate::access::{Acl, Named};
+use crate::types::limits::{CHANGES_PER_REQUEST_MAX, CHANGES_TEXT_BYTES_MAX};
+
+use super::access::{CredentialChange, QuotaChange};
+use super::command::{Change, Command, ConfigChange, NewTopic, Operation, Resource};
+
+/// Why a command is more than the controller takes at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TooLarge {
+    /// It is about too many things.
+    #[error("one request makes or changes at most {limit} of these: send several")]
+    Count {
+        /// How many it may be about.
+        limit: usize,
+    },
+    /// It has more than [`CHANGES_TEXT_BYTES_MAX`] of names and values.
+    #[error("names and values in one request have at most {} MiB: send several", CHANGES_TEXT_BYTES_MAX >> 20)]
+    Text,
+}
+
+/// Whether the controller takes a command of that size.
+pub fn check_size(command: &Command) -> Result<(), TooLarge> {
+    match command {
+        Command::CreateTopics { topics, .. } => check(topics, topic_len),
+        Command::AlterConfigs { changes, .. } => check(changes, config_len),
+        Command::AlterCredentials { changes, .. } => check(changes, credential_len),
+        Command::AlterQuotas { changes, .. } => check(changes, quota_len),
+        Command::CreateAcls(acls) => check(acls, acl_len),
+        // These change no more than there is, or have a limit of their own.
+        Command::RegisterBroker(_)
+        | Command::UnfenceBroker(_)
+        | Command::FenceBroker(_)
+        | Command::BeginShutdown(_)
+        | Command::EndShutdown(_)
+        | Command::UnregisterBroker { .. }
+        | Command::AlterPartitions { .. }
+        | Command::Reassign { .. }
+        | Command::BalanceLeaders
+        | Command::Drain { .. }
+        | Command::DeleteTopics { .. }
+        | Command::CreatePartitions { .. }
+        | Command::ElectLeaders { .. }
+        | Command::AllocateProducerIds
+        | Command::DeleteAcls(_) => Ok(()),
+    }
+}
+
+fn check<T>(changes: &[T], text_len: fn(&T) -> usize) -> Result<(), TooLarge> {
+    if CHANGES_PER_REQUEST_MAX < changes.len() {
+        return Err(TooLarge::Count { limit: CHANGES_PER_REQUEST_MAX });
+    }
+    if changes.iter().map(text_len).sum::<usize>() <= CHANGES_TEXT_BYTES_MAX { Ok(()) } else { Err(TooLarge::Text) }
+}
+
+fn settings_len(settings: &[(String, Option<String>)]) -> usize {
+    settings.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, String::len)).sum()
+}
+
+fn topic_len(topic: &NewTopic) -> usize {
+    topic.name.len() + settings_len(&topic.settings)
+}
+
+fn config_len(ConfigChange { resource, change }: &ConfigChange) -> usize {
+    let name_len = match resource {
+        Resource::Topic(name) | Resource::Group(name) => name.len(),
+        Resource::Broker(_) | Resource::Cluster => 0,
+    };
+    let value_len = |operation: &Operation| match operation {
+        Operation::Set(value) | Operation::Append(value) | Operation::Subtract(value) => value.as_ref().map_or(0, String::len),
+        Operation::Delete => 0,
+    };
+    let change_len = match change {
+        Change::Each(keys) => keys.iter().map(|(key, operation)| key.len() + value_len(operation)).sum(),
+        Change::All(settings) => settings_len(settings),
+    };
+    name_len + change_len
+}
+
+fn credential_len(change: &CredentialChange) -> usize {
+    change.user.len() + change.password.as_ref().map_or(0, |password| password.salt.len() + password.salted.len())
+}
+
+fn quota_len(QuotaChange { entity, .. }: &QuotaChange) -> usize {
+    [&entity.user, &entity.client_id, &entity.ip].into_iter().flatten().filter_map(Named::name).map(str::len).sum()
+}
+
+fn acl_len(acl: &Acl) -> usize {
+    acl.name.len() + acl.rule.principal.len() + acl.rule.host.len()
+}
