@@ -1,8 +1,12 @@
 //! How `klog produce` ends: by signals, by a reader that goes away. Through the real binary against a real node.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+use nix::fcntl::OFlag;
+use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -11,16 +15,35 @@ use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
 
 fn start(node: &Node, arguments: &[&str]) -> (Child, ChildStdin) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_klog"))
-        .args(["-b", node.address(), "produce", "t"])
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child = writer(node, arguments).spawn().unwrap();
     let stdin = child.stdin.take().unwrap();
     (child, stdin)
+}
+
+fn writer(node: &Node, arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", node.address(), "produce", "t"]).args(arguments);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+fn node_with_topic() -> Node {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    node
+}
+
+/// A file of so many lines.
+fn input_of(count: u32) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, lines(1..=count)).unwrap();
+    file
+}
+
+/// Waits until something is in the log, committed or not.
+fn until_written(node: &Node) {
+    let first = ["consume", "t", "-e", "-c", "1", "-X", "isolation.level=read_uncommitted"];
+    until("something is written", LONG, || (!ok(node, &first, b"").is_empty()).then_some(()));
 }
 
 fn interrupt(child: &Child) {
@@ -42,8 +65,7 @@ fn stored(node: &Node) -> String {
 
 #[test]
 fn one_signal_ends_a_writer_with_all_it_read_stored() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t"], b"");
+    let node = node_with_topic();
     let (child, mut stdin) = start(&node, &[]);
     stdin.write_all(b"a\nb\nunfinished").unwrap();
     until("whole lines are stored though input goes on", LONG, || (stored(&node) == "a\nb\n").then_some(()));
@@ -67,8 +89,7 @@ fn one_signal_ends_a_writer_with_all_it_read_stored() {
 /// `klog produce t -l dump && rm dump` must not remove what is not stored.
 #[test]
 fn a_signal_before_the_end_of_a_file_is_a_failure() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t"], b"");
+    let node = node_with_topic();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("lines");
     std::fs::write(&file, lines(1..=1000)).unwrap();
@@ -101,8 +122,7 @@ fn a_signal_before_the_end_of_a_file_is_a_failure() {
 
 #[test]
 fn a_second_signal_ends_a_writer_at_once() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t"], b"");
+    let node = node_with_topic();
     let (mut child, mut stdin) = start(&node, &["-T"]);
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let mut taken = String::new();
@@ -123,8 +143,7 @@ fn a_second_signal_ends_a_writer_at_once() {
 
 #[test]
 fn a_reader_that_goes_away_is_no_failure() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t"], b"");
+    let node = node_with_topic();
     let (mut child, mut stdin) = start(&node, &["-T"]);
     stdin.write_all(b"a\n").unwrap();
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
@@ -196,4 +215,111 @@ fn a_writer_says_which_partition_nobody_leads() {
     assert!(line.contains("t-1 has no leader") && line.contains("delivery.timeout.ms"), "{line}");
     writer.kill().unwrap();
     writer.wait().unwrap();
+}
+
+#[test]
+fn a_terminal_that_goes_away_is_not_the_end_of_a_transactions_input() {
+    let node = node_with_topic();
+    let mut keyboard = posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC).unwrap();
+    grantpt(&keyboard).and_then(|()| unlockpt(&keyboard)).unwrap();
+    // It is nobody's controlling terminal, so no SIGHUP comes: a shell passes that on later than the input ends.
+    let terminal = File::options().read(true).custom_flags(OFlag::O_NOCTTY.bits()).open(ptsname_r(&keyboard).unwrap()).unwrap();
+    let child = writer(&node, &["--txn", "id"]).stdin(terminal).spawn().unwrap();
+    keyboard.write_all(b"a\n").unwrap();
+    until_written(&node);
+    drop(keyboard);
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("was aborted"), "{stderr}");
+}
+
+#[test]
+fn records_do_not_wait_for_who_reads_the_report() {
+    let (node, input) = (node_with_topic(), input_of(100_000));
+    let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--report", "%o\\n", "-X", "batch.size=16384"]);
+    until("all are stored", LONG, || (stored(&node) == lines(1..=100_000)).then_some(()));
+    assert!(io::read_to_string(child.stdout.take().unwrap()).unwrap() == lines(0..=99_999));
+    assert_eq!(ended(child).0, Some(0));
+}
+
+#[test]
+fn a_reader_that_takes_nothing_does_not_keep_a_transaction_open_after_a_signal() {
+    let (node, input) = (node_with_topic(), input_of(1_000_000));
+    let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "-T"]);
+    until_written(&node);
+    ok(&node, &["produce", "t"], b"behind\n");
+    interrupt(&child);
+    until("it is aborted", LONG, || (stored(&node) == "behind\n").then_some(()));
+    let status = until("a later signal ended it", LONG, || {
+        interrupt(&child);
+        child.try_wait().unwrap()
+    });
+    assert_eq!(status.code(), Some(130));
+}
+
+#[test]
+fn a_signal_is_heard_between_transactions() {
+    let (node, input) = (node_with_topic(), input_of(100_000));
+    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "--txn-every", "1"]);
+    until_written(&node);
+    interrupt(&child);
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
+    assert!(stored(&node).lines().count() < 100_000);
+}
+
+#[test]
+fn a_signal_ends_the_wait_for_somebody_to_open_a_named_pipe() {
+    let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
+    let (input, pipe) = (input_of(1), folder.path().join("pipe"));
+    nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
+    until_written(&node);
+    interrupt(&child);
+    assert_eq!(ended(child).0, Some(1));
+    // One that comes late is waited for.
+    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
+    until("the first file is stored", LONG, || (stored(&node) == "1\n1\n").then_some(()));
+    fs::write(&pipe, "2\n").unwrap();
+    assert_eq!((ended(child).0, stored(&node).as_str()), (Some(0), "1\n1\n2\n"));
+}
+
+#[test]
+fn a_full_stdout_does_not_hide_what_was_committed() {
+    let (node, input) = (node_with_topic(), input_of(5));
+    for shown in [&["-T"][..], &["--report", "%o"]] {
+        let mut command = writer(&node, &[&["-l", input.path().to_str().unwrap(), "--txn", "id"], shown].concat());
+        let (code, stderr) = ended(command.stdout(File::create("/dev/full").unwrap()).spawn().unwrap());
+        assert!(code == Some(1) && ["No space left", "5 records", "committed"].iter().all(|words| stderr.contains(words)), "{stderr}");
+    }
+}
+
+/// What failed before may be the input of this run, through a pipe.
+#[test]
+fn a_run_that_is_broken_off_keeps_what_failed_before_and_since() {
+    let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
+    let failed = folder.path().join("failed");
+    for (before, kept) in [("first\n", "failed.before"), ("second\n", "failed.before2")] {
+        fs::write(&failed, before).unwrap();
+        let (child, mut stdin) = start(&node, &["-J", "--failed", failed.to_str().unwrap()]);
+        stdin.write_all(b"no json\n").unwrap();
+        until("it is in the file", LONG, || fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(()));
+        interrupt(&child);
+        let stderr = ended(child).1;
+        assert!(stderr.contains(kept), "{stderr}");
+        assert_eq!(fs::read_to_string(folder.path().join(kept)).unwrap(), before);
+    }
+    ok(&node, &["produce", "t", "--failed", failed.to_str().unwrap()], b"a\n");
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 3, "a run that comes to its end keeps nothing");
+}
+
+#[test]
+fn a_measurement_that_is_broken_off_says_so() {
+    let node = node_with_topic();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", node.address(), "bench", "produce", "-t", "t", "--rate", "10"]).stdout(Stdio::null()).stderr(Stdio::piped());
+    let child = command.spawn().unwrap();
+    until_written(&node);
+    interrupt(&child);
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
 }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::fs::{File, Metadata};
-use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
+use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,21 +58,9 @@ fn is_unheard(error: &io::Error) -> bool {
 
 /// What came of writing what a command has to show. A reader that went away is no failure, and hides none: the command goes on to its end,
 /// which decides on the exit code.
-fn shown(written: io::Result<()>) -> io::Result<()> {
+pub fn shown(written: io::Result<()>) -> io::Result<()> {
     match written {
         Err(error) if is_unheard(&error) => Ok(()),
-        written => written.map_err(on_stdout),
-    }
-}
-
-/// What came of writing to somebody who only looks on. One who goes away is no failure: nothing more is written, and the work goes on.
-pub fn to_onlooker(stdout: &mut Option<BufWriter<io::Stdout>>, written: io::Result<()>) -> io::Result<()> {
-    match written {
-        Err(error) if is_unheard(&error) => {
-            // Dropped, it would write what it still holds once more.
-            drop(stdout.take().map(BufWriter::into_parts));
-            Ok(())
-        }
         written => written.map_err(on_stdout),
     }
 }

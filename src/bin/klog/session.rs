@@ -10,7 +10,6 @@ use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource};
 use klog::cluster::{self, ClusterError};
-use nix::sys::signal::Signal;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::cmd::cluster::failure;
@@ -96,10 +95,8 @@ impl Session {
     }
 }
 
-/// Its threads leave the signals that end a verb to the caller's: that one may hold them back, and knows of one before it does anything else.
 fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
-    let deafen = || _ = (Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP).thread_block();
-    builder.on_thread_start(deafen).enable_all().build().context("starting the runtime")
+    builder.on_thread_start(crate::signals::deafen).enable_all().build().context("starting the runtime")
 }
 
 /// An error of brokers that were not typed says where they come from: an environment may be older than the cluster. A login that a profile

@@ -6,8 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use klog::cluster::{End, Ends};
+use nix::sys::signal::Signal;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::watch;
+
+/// This thread leaves these signals to the main one: that may hold them back, and knows of one before it does anything else.
+pub fn deafen() {
+    let _ = (Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP).thread_block();
+}
 
 /// Whether the verb was asked to end.
 #[derive(Clone, Debug)]
@@ -24,7 +30,7 @@ pub struct StopFd {
 }
 
 impl Stop {
-    /// Takes over these signals. Call inside of the runtime.
+    /// Takes over these signals.
     pub fn install() -> io::Result<Stop> {
         Stop::install_with(|| {})
     }
@@ -39,31 +45,37 @@ impl Stop {
     }
 
     fn install_with(on_first: impl Fn() + Send + 'static) -> io::Result<Stop> {
-        let mut ends = Ends::new()?;
+        // A thread of its own: any other may stand in a write that nobody reads, or wait for one that does.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+        let mut ends = {
+            let _inside = runtime.enter();
+            Ends::new()?
+        };
         let has_come = ends.has_come()?;
         let (sender, asked) = watch::channel(false);
-        tokio::spawn(async move {
+        std::thread::Builder::new().spawn(move || {
+            deafen();
             loop {
-                let end = ends.next().await;
+                let end = runtime.block_on(ends.next());
                 // A terminal that goes says so twice: the shell does, and the kernel when the shell is gone.
                 if sender.send_replace(true) && end != End::Hangup {
                     std::process::exit(end.code().into());
                 }
                 on_first();
             }
-        });
+        })?;
         Ok(Stop { asked, has_come })
     }
 
     /// Whether it was asked.
     pub fn asked(&self) -> bool {
-        // The task alone knows of one that came while these were installed.
+        // The thread alone knows of one that came while these were installed.
         self.has_come.load(Ordering::SeqCst) || *self.asked.borrow()
     }
 
     /// Waits until it is asked.
     pub async fn wait(&mut self) {
-        // The sender lives as long as the runtime does.
+        // The sender lives as long as the process does.
         let _ = self.asked.wait_for(|asked| *asked).await;
     }
 }
@@ -96,7 +108,7 @@ impl StopFd {
             Ok(_) if fds.first().is_some_and(|fd| !fd.revents().is_empty()) => Ok(Ready::Stop),
             Ok(0) => Ok(Ready::Nothing),
             Ok(_) => Ok(Ready::Input),
-            // A signal came in between: the task that takes it writes into the pipe next.
+            // A signal came in between: the thread that takes it writes into the pipe next.
             Err(rustix::io::Errno::INTR) => Ok(if self.asked() { Ready::Stop } else { Ready::Nothing }),
             Err(error) => Err(error.into()),
         }

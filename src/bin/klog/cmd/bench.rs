@@ -28,6 +28,7 @@ const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.
 const STAMP_BYTES: usize = 8;
 /// A record that did not come by then is lost.
 const LOST_AFTER: Duration = Duration::from_secs(30);
+const CUT: &str = "a signal came before the end of the measurement";
 
 /// Where a measurement happens.
 struct Place {
@@ -90,7 +91,7 @@ impl Place {
             }
         }
         let session = Session::open_parallel(target)?;
-        let stop = session.enter(Stop::install)?;
+        let stop = Stop::install()?;
         let named = text(matches, "topic");
         let name = named.map_or_else(|| format!("klog-bench-{}", std::process::id()), str::to_owned);
         let topic = TopicName::new(&name).map_err(klog::client::ClientError::from)?;
@@ -110,6 +111,7 @@ impl Place {
     /// Measures, and takes away what was made, however it went.
     fn measure(mut self, talk: Talk, what: &str, measure: impl FnOnce(&mut Place) -> anyhow::Result<Outcome>) -> anyhow::Result<()> {
         let measured = measure(&mut self);
+        let is_cut = self.stop.asked();
         if self.made {
             let deleted = self.session.wait(self.session.client.admin().delete_topics(std::slice::from_ref(&self.topic)));
             let deleted = deleted.map(|each| each.into_iter().try_for_each(|(_, outcome)| outcome));
@@ -117,7 +119,11 @@ impl Place {
                 talk.warn(format!("topic {} is left behind: {error}", self.topic));
             }
         }
-        measured?.show(talk, what)
+        let mut outcome = measured?;
+        if is_cut {
+            outcome.reason.get_or_insert_with(|| CUT.to_owned());
+        }
+        outcome.show(talk, what)
     }
 
     fn load(&mut self, load: &Load, talk: Talk) -> anyhow::Result<Outcome> {
@@ -351,11 +357,11 @@ impl Outcome {
                 talk.line(format!("latency in ms: {}", each.join(", ")))?;
             }
         }
-        if self.failed == 0 {
-            return Ok(());
-        }
-        if !talk.json {
-            talk.warn(format!("{} failed: {}", count_of(self.failed, "record"), self.reason.as_deref().unwrap_or("no reason is known")));
+        match (self.failed, self.reason.as_deref()) {
+            (0, None) => return Ok(()),
+            _ if talk.json => (),
+            (0, Some(reason)) => talk.warn(reason),
+            (failed, reason) => talk.warn(format!("{} failed: {}", count_of(failed, "record"), reason.unwrap_or("no reason is known"))),
         }
         Err(Silent(FAILED).into())
     }

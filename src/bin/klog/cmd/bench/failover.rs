@@ -102,7 +102,7 @@ impl Place {
             return Err(Failure::failed("too_few_nodes", message).hint("klog cluster up -n 3").into());
         }
         let session = Session::open_parallel(session::config_of_own(matches, talk, &state.brokers(), "the cluster")?)?;
-        let stop = session.enter(Stop::install)?;
+        let stop = Stop::install()?;
         let name = format!("klog-failover-{}", std::process::id());
         let topic = TopicName::new(&name).map_err(klog::client::ClientError::from)?;
         let new = NewTopic {
@@ -228,7 +228,7 @@ impl Place {
                 }
             });
             if self.stop.asked() {
-                return Err(Silent(FAILED).into());
+                return Err(Failure::interrupted(super::CUT).into());
             }
         }
         Ok(())

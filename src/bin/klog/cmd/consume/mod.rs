@@ -72,7 +72,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let leaderless = if plan.has_end() { BTreeSet::new() } else { tell_leaderless(&session, &topics, &options, talk) };
     let windows = options.tail.map(|count| Windows::new(&session, &options, &topics, count)).transpose()?;
     // Up to here nothing was read, so a signal ended the process at once.
-    let stop = session.enter(Stop::install)?;
+    let stop = Stop::install()?;
     let mut reading = Reading {
         printer: Printer::new(&options),
         merge: options.by_time.then(Merge::default),

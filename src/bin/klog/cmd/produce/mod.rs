@@ -2,6 +2,8 @@
 //!
 //! `Source (reads, waits, hears signals) → Shape (divides) → Sink (adds what the flags say, hands to the client) → Outcome (counts)`
 
+mod failed;
+mod onlooker;
 mod options;
 mod outcome;
 mod sink;
@@ -22,6 +24,8 @@ use crate::report::{count_of, size_of};
 use crate::session::{self, Session};
 use crate::signals::{Stop, StopFd};
 use crate::text::input::{BadInput, Shape, Step};
+use failed::Came;
+use onlooker::Onlooker;
 use options::{Input, Options};
 use outcome::Outcome;
 use sink::Sink;
@@ -46,32 +50,41 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Failure::usage("without acks no broker says where records are").hint("--report needs --acks 1 or all").into());
     }
     let session = Session::open_parallel(target)?;
-    let outcome = Outcome::new(&options, talk)?;
-    let mut sink = Sink::new(&session, &options, outcome.clone(), talk)?;
+    let onlooker = (options.tee.is_some() || options.report.is_some()).then(|| Onlooker::start(talk)).transpose()?;
+    let outcome = Outcome::new(&options, onlooker.clone(), talk)?;
+    let mut sink = Sink::new(&session, &options, outcome.clone(), onlooker.clone(), talk)?;
     // Up to here nothing was read, so a signal ended the process at once.
-    let stop = session.enter(Stop::install_fd)?;
+    let stop = Stop::install_fd()?;
     session.enter(|| tokio::spawn(tell_waiting(session.client.clone(), sink.setback(), outcome.clone(), talk)));
     let started = Instant::now();
     let mut fed = Fed::default();
     let done = feed_all(&options, &mut sink, &outcome, &stop, &mut fed, talk);
-    let done = sink.conclude(done, stop.asked() && (fed.is_cut || sink.is_open()));
+    let done = sink.conclude(done, (fed.is_stopped || stop.asked()) && (fed.is_cut || sink.is_open()));
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Whatever went wrong with the input: what was read before is stored.
-    sink.close()?;
+    let done = sink.close().and(done);
     if fed.is_cut && options.txn.is_none() {
         let message = format!("a signal came before the end of the input: nothing after record {} is stored", fed.records);
         outcome.miss(Failure::interrupted(message));
     }
     // What is kept is written out, whatever went wrong before.
-    let written = outcome.finish(0 < fed.records || (done.is_ok() && !fed.is_cut));
+    let written = outcome.finish(fed.came(done.is_ok()));
+    let is_shown = onlooker.as_ref().is_none_or(Onlooker::finish);
     done?;
+    // Who hears of a failure must hear too that records are stored, or would store them again.
+    if written.is_ok() || !talk.json {
+        sum_up(&outcome, fed.bytes, started.elapsed().as_secs_f64(), transactions, talk)?;
+    }
     written?;
+    if outcome.is_whole() && is_shown { Ok(()) } else { Err(Silent(FAILED).into()) }
+}
 
-    let seconds = started.elapsed().as_secs_f64();
+/// Says what was stored, of so many bytes of input.
+fn sum_up(outcome: &Outcome, bytes_len: u64, seconds: f64, transactions: Option<u64>, talk: Talk) -> anyhow::Result<()> {
     let (stored, failed, unsure) = (outcome.stored(), outcome.failed(), outcome.unsure());
     let rate = if 0.0 < seconds { stored as f64 / seconds } else { 0.0 };
     if talk.json {
-        let mut object = json!({ "records": stored, "bytes": fed.bytes, "failed": failed, "seconds": seconds, "errors": outcome.errors() });
+        let mut object = json!({ "records": stored, "bytes": bytes_len, "failed": failed, "seconds": seconds, "errors": outcome.errors() });
         if 0 < unsure {
             object["may_be_stored"] = json!(unsure);
         }
@@ -90,10 +103,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.note(format!(
             "{}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
             count_of(stored, "record"),
-            size_of(fed.bytes)
+            size_of(bytes_len)
         ));
     }
-    if outcome.is_whole() { Ok(()) } else { Err(Silent(FAILED).into()) }
+    Ok(())
 }
 
 /// Records wait where no broker can be reached, where those that can refuse, and where a partition's leader is missing, also while others
@@ -135,8 +148,22 @@ async fn tell_waiting(client: Client, setback: Arc<Setback>, outcome: Outcome, t
 struct Fed {
     bytes: u64,
     records: u64,
-    /// A signal came before the end of the input.
+    /// A signal ended the reading, which is the only end that a log has that somebody follows.
+    is_stopped: bool,
+    /// It is known that there was more to read then.
     is_cut: bool,
+    /// Some of the input could not be read.
+    has_missed: bool,
+}
+
+impl Fed {
+    fn came(&self, went_well: bool) -> Came {
+        match went_well && !(self.is_stopped || self.is_cut || self.has_missed) {
+            true => Came::Through,
+            false if self.records == 0 => Came::Nowhere,
+            false => Came::Part,
+        }
+    }
 }
 
 fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &StopFd, fed: &mut Fed, talk: Talk) -> anyhow::Result<()> {
@@ -159,9 +186,10 @@ fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &St
             if options.txn.is_some() {
                 return Err(error);
             }
+            fed.has_missed = true;
             outcome.miss(exit::explain(&error));
         }
-        if stop.asked() {
+        if fed.is_stopped || stop.asked() {
             fed.is_cut |= at + 1 < files.len();
             break;
         }
@@ -178,7 +206,8 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
     }
     let mut read = 0;
     loop {
-        let filled = match source.fill(|| sink.nudge()) {
+        sink.catch_up(source.stop());
+        let mut filled = match source.fill(|| sink.nudge()) {
             Ok(filled) => filled,
             Err(error) => return Ok(Some(anyhow::Error::from(error).context("reading the input"))),
         };
@@ -212,6 +241,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 progress.set(read + taken as u64);
                 if sink.pace(source.stop())? {
                     fed.is_cut |= taken < bytes.len();
+                    filled = if at_end { filled } else { Filled::Stopped };
                     break;
                 }
             }
@@ -230,6 +260,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
             Filled::Stopped => {
                 // Whatever is said goes below what is drawn, which could not be taken away then.
                 progress.clear();
+                fed.is_stopped = true;
                 let left = source.bytes().len();
                 // Where it is cut already, whole records were left, too.
                 if 0 < left && !fed.is_cut {

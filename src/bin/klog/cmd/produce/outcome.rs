@@ -2,10 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,10 +10,12 @@ use klog::client::{Deliveries, NewRecord};
 use klog::types::{PartitionIndex, TopicPartition, WallMs};
 use serde_json::Value;
 
+use super::failed::{Came, FailedFile};
+use super::onlooker::Onlooker;
 use super::options::Options;
 use crate::cmd::topic::now_ms;
 use crate::exit::{self, Failure};
-use crate::output::{Talk, to_onlooker};
+use crate::output::Talk;
 use crate::text::format::Format;
 use crate::text::input::Parsed;
 use crate::text::jsonl;
@@ -43,14 +41,9 @@ struct State {
     /// Those of the failed ones that a broker may have all the same.
     unsure: u64,
     told: u64,
-    file: Option<BufWriter<File>>,
-    /// The file of `--failed`, while it has what an earlier run left: that may be this run's input, through a pipe.
-    old: Option<PathBuf>,
-    report: Option<Format>,
-    /// Where the report goes, while somebody reads it.
-    stdout: Option<BufWriter<io::Stdout>>,
-    /// The first failure to write any of it; told at the end.
-    broken: Option<Failure>,
+    file: Option<FailedFile>,
+    /// The lines of `--report`, and where they go.
+    report: Option<(Format, Onlooker)>,
     /// With `--json`, the first failures: they are part of the object.
     errors: Vec<Value>,
     /// Where the report shows it: when each record is from that was not answered for.
@@ -82,24 +75,16 @@ fn number_of(tag: u64) -> u64 {
 
 impl Outcome {
     /// Opens the files that the flags name.
-    pub fn new(options: &Options, talk: Talk) -> anyhow::Result<Outcome> {
-        let is_old = |path: &PathBuf| path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
-        let old = options.failed.clone().filter(is_old);
-        let open = |path: &PathBuf| {
-            let file = File::options().write(true).create(true).truncate(old.is_none()).open(path);
-            file.map(BufWriter::new).with_context(|| path.display().to_string())
-        };
+    pub fn new(options: &Options, onlooker: Option<Onlooker>, talk: Talk) -> anyhow::Result<Outcome> {
+        let open = |path| FailedFile::open(path).with_context(|| path.display().to_string());
         let state = State {
             settled: 0,
             stored: 0,
             failed: 0,
             unsure: 0,
             told: 0,
-            file: options.failed.as_ref().map(open).transpose()?,
-            old,
-            report: options.report.clone(),
-            stdout: options.report.as_ref().map(|_| BufWriter::new(io::stdout())),
-            broken: None,
+            file: options.failed.as_deref().map(open).transpose()?,
+            report: options.report.clone().zip(onlooker),
             errors: Vec::new(),
             times: BTreeMap::new(),
             line: Vec::new(),
@@ -140,6 +125,7 @@ impl Outcome {
                 let first = first.or_else(|| delivery.tags().next().map(number_of)).unwrap_or_default();
                 let others = if count < 2 { String::new() } else { format!(" and {} more", count - 1) };
                 let message = format!("record {first}{others}: {}", failure.message);
+                state.file.iter_mut().for_each(FailedFile::flush);
                 state.tell(self.talk, Failure { message, ..failure }, count);
             }
         }
@@ -185,7 +171,9 @@ impl Outcome {
     pub fn committed(&self) {
         let mut state = self.state();
         let held = state.transaction.as_mut().map(|held| std::mem::take(&mut held.report)).unwrap_or_default();
-        state.show(&held);
+        if let Some((_, onlooker)) = &state.report {
+            onlooker.show(&held);
+        }
     }
 
     /// Input that could not be read as a record: it is kept as it was.
@@ -222,28 +210,24 @@ impl Outcome {
         std::mem::take(&mut self.state().errors)
     }
 
-    /// Writes what is left to write. A reader of the report who went away is no failure. What an earlier run left in `--failed` stays where this
-    /// one came to nothing.
-    pub fn finish(&self, has_read: bool) -> Result<(), Failure> {
-        let mut state = self.state();
-        if has_read {
-            state.replace_old();
-        }
-        if let Some(Err(error)) = state.file.as_mut().map(Write::flush) {
-            state.broken.get_or_insert(not_kept(&error));
-        }
-        state.broken.take().map_or(Ok(()), Err)
+    /// What was refused so far is in the file of `--failed` afterwards.
+    pub fn flush(&self) {
+        self.state().file.iter_mut().for_each(FailedFile::flush);
     }
-}
 
-/// `--failed` lacks records. That is a failure also where it is a pipe that nobody reads.
-fn not_kept(error: &io::Error) -> Failure {
-    Failure::failed("io", format!("writing --failed: {error}"))
+    /// Closes that file. That it lacks records is a failure also where it is a pipe that nobody reads.
+    pub fn finish(&self, came: Came) -> Result<(), Failure> {
+        let Some(file) = self.state().file.take() else { return Ok(()) };
+        if let Some(aside) = file.finish(came).map_err(|error| Failure::failed("io", format!("writing --failed: {error}")))? {
+            self.talk.note(format!("what the file of --failed had before stays as {}: it may have been this run's input", aside.display()));
+        }
+        Ok(())
+    }
 }
 
 impl State {
     fn report(&mut self, delivery: &Deliveries) {
-        let Some(format) = &self.report else { return };
+        let Some((format, onlooker)) = &self.report else { return };
         let append_time = delivery.outcome().ok().and_then(|stored| stored.append_time);
         self.line.clear();
         for (number, offset) in delivery.offsets().map(|(tag, offset)| (number_of(tag), offset)) {
@@ -263,19 +247,7 @@ impl State {
         }
         match &mut self.transaction {
             Some(held) => held.report.extend_from_slice(&self.line),
-            None => {
-                let line = std::mem::take(&mut self.line);
-                self.show(&line);
-                self.line = line;
-            }
-        }
-    }
-
-    fn show(&mut self, lines: &[u8]) {
-        let Some(stdout) = &mut self.stdout else { return };
-        let written = stdout.write_all(lines).and_then(|()| stdout.flush());
-        if let Err(error) = to_onlooker(&mut self.stdout, written) {
-            self.broken.get_or_insert(Failure::failed("io", error.to_string()));
+            None => onlooker.show(&self.line),
         }
     }
 
@@ -298,20 +270,9 @@ impl State {
         self.keep_line();
     }
 
-    /// By another file: who still reads the old one reads it to its end. Where the folder does not allow that, it is emptied.
-    fn replace_old(&mut self) {
-        let Some(path) = self.old.take() else { return };
-        let mode = path.metadata().map_or(0o600, |old| old.mode());
-        let _ = std::fs::remove_file(&path);
-        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&path);
-        self.file = file.map_err(|error| _ = self.broken.get_or_insert(not_kept(&error))).ok().map(BufWriter::new);
-    }
-
     fn keep_line(&mut self) {
-        self.replace_old();
-        let Some(file) = &mut self.file else { return };
-        if let Err(error) = file.write_all(&self.line) {
-            self.broken.get_or_insert(not_kept(&error));
+        if let Some(file) = &mut self.file {
+            file.keep(&self.line);
         }
     }
 

@@ -1,18 +1,18 @@
 //! Hands records to the client with what the flags add to them.
 
 use std::borrow::Cow;
-use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Deliveries, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
+use super::onlooker::Onlooker;
 use super::options::Options;
 use super::outcome::{self, Outcome};
 use super::writers::Writers;
 use crate::exit::{self, Failure};
-use crate::output::{Talk, to_onlooker};
+use crate::output::Talk;
 use crate::report::count_of;
 use crate::session::Session;
 use crate::signals::{Ready, StopFd};
@@ -35,7 +35,9 @@ pub struct Sink<'a> {
     only: Option<TopicWriter>,
     writers: Writers<'a>,
     outcome: Outcome,
-    tee: Option<BufWriter<io::Stdout>>,
+    onlooker: Option<Onlooker>,
+    /// What `-T` has for it next.
+    teed: Vec<u8>,
     /// Whether it was said what to do about records of partitions that are not there.
     hinted: bool,
     /// Whether the report wants to know when records are from.
@@ -75,7 +77,13 @@ pub struct Committed {
 
 impl<'a> Sink<'a> {
     /// Finds the topic, so that a missing one fails before anything is read.
-    pub fn new(session: &'a Session, options: &'a Options, outcome: Outcome, talk: Talk) -> anyhow::Result<Sink<'a>> {
+    pub fn new(
+        session: &'a Session,
+        options: &'a Options,
+        outcome: Outcome,
+        onlooker: Option<Onlooker>,
+        talk: Talk,
+    ) -> anyhow::Result<Sink<'a>> {
         let deliveries = outcome.clone();
         let see = move |delivery: &Deliveries| deliveries.see(delivery);
         let producer = match &options.txn {
@@ -89,7 +97,8 @@ impl<'a> Sink<'a> {
             only: None,
             writers: Writers::new(session, options, talk),
             outcome,
-            tee: options.tee.as_ref().map(|_| BufWriter::with_capacity(256 << 10, io::stdout())),
+            onlooker,
+            teed: Vec::new(),
             hinted: false,
             times_shown: options.report.as_ref().is_some_and(Format::shows_time),
             pace: options.rate.map(|rate| Pace { period: Duration::from_secs(1) / rate, due: Instant::now() }),
@@ -183,9 +192,9 @@ impl<'a> Sink<'a> {
                 self.outcome.refuse(number, topic, &record, &error.to_string(), None);
             }
         }
-        if let (Some(tee), Some(end)) = (&mut self.tee, &self.options.tee) {
-            let written = tee.write_all(value.unwrap_or_default()).and_then(|()| tee.write_all(end));
-            to_onlooker(&mut self.tee, written)?;
+        if let Some(end) = &self.options.tee {
+            self.teed.extend_from_slice(value.unwrap_or_default());
+            self.teed.extend_from_slice(end);
         }
         Ok(())
     }
@@ -248,28 +257,42 @@ impl<'a> Sink<'a> {
         Err(Failure { message, ..failure }.into())
     }
 
-    /// No more input for now: what waits is sent, and what was teed is shown.
-    pub fn nudge(&mut self) {
+    /// No more input for now: what waits is sent.
+    pub fn nudge(&self) {
         self.producer.nudge();
-        if let Some(tee) = &mut self.tee {
-            // A failure is met again by the next write.
-            let _ = tee.flush();
+    }
+
+    /// Lets out what `-T` and `--failed` have of the records so far.
+    fn let_out(&mut self) {
+        self.outcome.flush();
+        if let Some(onlooker) = &self.onlooker {
+            onlooker.show(&self.teed);
+            self.teed.clear();
+        }
+    }
+
+    /// What was read has been handed over: more is to be read once stdout's reader is not far behind.
+    pub fn catch_up(&mut self, stop: &StopFd) {
+        self.let_out();
+        if let Some(onlooker) = &self.onlooker {
+            onlooker.catch_up(stop, || self.nudge());
         }
     }
 
     /// Whether something is written to stdout meanwhile.
     pub fn shows(&self) -> bool {
-        self.options.tee.is_some() || self.options.report.is_some()
+        self.onlooker.is_some()
     }
 
-    /// Whether `--rate` was given.
+    /// Whether records take their time, and what was read may be a long while's work: with `--rate`, and behind a commit.
     pub fn is_paced(&self) -> bool {
-        self.pace.is_some()
+        self.pace.is_some() || (self.options.txn.is_some() && !self.is_open)
     }
 
     /// Waits until the next record may be sent. Gives whether a signal asks to end.
     pub fn pace(&mut self, stop: &StopFd) -> anyhow::Result<bool> {
-        let Some(Pace { due, .. }) = self.pace else { return Ok(false) };
+        self.let_out();
+        let Some(Pace { due, .. }) = self.pace else { return Ok(stop.asked()) };
         while let Some(left) = due.checked_duration_since(Instant::now()).filter(|left| Duration::from_millis(1) <= *left) {
             self.nudge();
             let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).min(1000);
@@ -283,9 +306,8 @@ impl<'a> Sink<'a> {
     /// Waits for every outcome.
     pub fn close(mut self) -> anyhow::Result<()> {
         self.writers.tell_grown();
-        self.session.wait(self.producer.close())?;
-        let flushed = self.tee.as_mut().map_or(Ok(()), Write::flush);
-        Ok(to_onlooker(&mut self.tee, flushed)?)
+        self.let_out();
+        Ok(self.session.wait(self.producer.close())?)
     }
 }
 

@@ -3,8 +3,12 @@
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+
+use crate::output::is_abandoned;
 use crate::signals::{Ready, StopFd};
 
 /// How much is read at once. A record may be longer: the buffer grows to hold it.
@@ -16,6 +20,8 @@ pub struct Source<'a> {
     /// Whether reading may wait, as for a pipe or a terminal.
     waits: bool,
     is_stdin: bool,
+    /// A terminal that is gone does not say any more that it is one.
+    is_typed: bool,
     length: Option<u64>,
     stop: &'a StopFd,
     buffer: Vec<u8>,
@@ -31,7 +37,7 @@ pub enum Filled {
     More,
     /// Nothing follows.
     End,
-    /// A signal asks to end.
+    /// A signal asks to end, or the terminal is gone.
     Stopped,
 }
 
@@ -47,18 +53,31 @@ impl<'a> Source<'a> {
 
     /// A file.
     pub fn file(path: &Path, stop: &'a StopFd) -> io::Result<Source<'a>> {
-        Ok(Source::of(File::open(path)?, stop))
+        // A named pipe would not open before it has a writer, whatever signal comes.
+        let file = File::options().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path)?;
+        fcntl(&file, FcntlArg::F_SETFL(OFlag::empty()))?;
+        Ok(Source::of(file, stop))
     }
 
     fn of(file: File, stop: &'a StopFd) -> Source<'a> {
         let regular = file.metadata().ok().filter(|metadata| metadata.is_file());
         let length = regular.as_ref().map(|metadata| metadata.len());
-        Source { file, waits: regular.is_none(), is_stdin: false, length, stop, buffer: Vec::new(), from: 0, to: 0 }
+        Source {
+            is_typed: file.is_terminal(),
+            file,
+            waits: regular.is_none(),
+            is_stdin: false,
+            length,
+            stop,
+            buffer: Vec::new(),
+            from: 0,
+            to: 0,
+        }
     }
 
     /// Whether a person types it.
     pub fn is_typed(&self) -> bool {
-        self.file.is_terminal()
+        self.is_typed
     }
 
     /// How many bytes there are in all, where that is known.
@@ -112,6 +131,8 @@ impl<'a> Source<'a> {
             match self.file.read(&mut self.buffer[self.to..]) {
                 // ^C ends whoever writes into the pipe, too, maybe in the middle of a record.
                 Ok(0) if self.waits && self.stop.asked() => return Ok(Filled::Stopped),
+                // Nobody has typed ^D there, and the shell's SIGHUP is still to come.
+                Ok(0) if self.is_typed && is_abandoned(&self.file) => return Ok(Filled::Stopped),
                 Ok(0) => return Ok(Filled::End),
                 Ok(count) => {
                     self.to += count;

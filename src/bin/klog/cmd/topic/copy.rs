@@ -40,6 +40,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
+    // A signal must not come between making the target and noting whose it is: no later run would go on.
+    let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install());
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
@@ -49,7 +51,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let is_described = partitions.is_some() || replicas.is_some() || !texts(matches, "config").is_empty();
             // A run that goes on made the topic, and has the flags of the first one.
             if is_described && !goes_on {
-                return Err(Failure::usage(format!("topic '{to}' exists already: -p, -r and -c are for one that is made")).into());
+                let failure = Failure::usage(format!("topic '{to}' exists already: -p, -r and -c are for one that is made"));
+                return Err(failure.hint("leave them out to add records to it as it is").into());
             }
             if txn.is_some() && !goes_on {
                 talk.note(format!("all of {from} is copied: no earlier run with this id is known"));
@@ -83,7 +86,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let tps = place::partitions_of(&session, from.as_str(), None)?;
-    let mut stop = session.enter(Stop::install)?;
+    let mut stop = early_stop.unwrap_or_else(Stop::install)?;
     let mut relay = Relay::new(&session, &session, &routes, BTreeMap::new(), txn, talk)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;

@@ -1,0 +1,88 @@
+//! The file of `--failed`. What an earlier run left in it may be this run's input, through a pipe: that is not thrown away before the input has
+//! been read to its end. Must never know what the lines say.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+/// Where records that were not stored are kept.
+pub struct FailedFile {
+    path: PathBuf,
+    file: BufWriter<File>,
+    earlier: Earlier,
+    /// The first failure to write.
+    broken: Option<io::Error>,
+}
+
+/// What an earlier run left.
+enum Earlier {
+    Nothing,
+    /// It is in the file still.
+    InPlace,
+    /// It has this name now.
+    Aside(PathBuf),
+}
+
+/// How far a run came with its input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Came {
+    /// It came to nothing.
+    Nowhere,
+    /// A signal or a failure ended it.
+    Part,
+    /// To its end.
+    Through,
+}
+
+impl FailedFile {
+    /// Opens it, so that a wrong name fails before anything is read.
+    pub fn open(path: &Path) -> io::Result<FailedFile> {
+        let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
+        let file = BufWriter::new(File::options().write(true).create(true).truncate(!is_old).open(path)?);
+        Ok(FailedFile { path: path.to_owned(), file, earlier: if is_old { Earlier::InPlace } else { Earlier::Nothing }, broken: None })
+    }
+
+    /// Adds a line.
+    pub fn keep(&mut self, line: &[u8]) {
+        self.attempt(|failed| failed.begin_anew().and_then(|()| failed.file.write_all(line)));
+    }
+
+    /// Hands the lines to the system: the process may be ended at any time.
+    pub fn flush(&mut self) {
+        self.attempt(|failed| failed.file.flush());
+    }
+
+    /// Writes what is left. Gives the name under which the earlier content stays, if that is another now.
+    pub fn finish(mut self, came: Came) -> io::Result<Option<PathBuf>> {
+        if came != Came::Nowhere {
+            self.attempt(FailedFile::begin_anew);
+        }
+        self.flush();
+        match (self.broken, self.earlier) {
+            (Some(error), _) => Err(error),
+            (None, Earlier::Aside(aside)) if came == Came::Through => fs::remove_file(aside).map(|()| None),
+            (None, Earlier::Aside(aside)) => Ok(Some(aside)),
+            (None, Earlier::Nothing | Earlier::InPlace) => Ok(None),
+        }
+    }
+
+    fn attempt(&mut self, step: impl FnOnce(&mut FailedFile) -> io::Result<()>) {
+        if let Err(error) = step(self) {
+            self.broken.get_or_insert(error);
+        }
+    }
+
+    /// With another file: who still reads the old one reads it to its end. Where the folder does not allow that, it is emptied.
+    fn begin_anew(&mut self) -> io::Result<()> {
+        if !matches!(self.earlier, Earlier::InPlace) {
+            return Ok(());
+        }
+        let mode = self.path.metadata().map_or(0o600, |old| old.mode());
+        let names = std::iter::once("before".to_owned()).chain((2..).map(|number: u64| format!("before{number}")));
+        let free = names.map(|name| self.path.with_added_extension(name)).find(|aside| aside.symlink_metadata().is_err());
+        self.earlier = free.filter(|aside| fs::rename(&self.path, aside).is_ok()).map_or(Earlier::Nothing, Earlier::Aside);
+        self.file = BufWriter::new(File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path)?);
+        Ok(())
+    }
+}
