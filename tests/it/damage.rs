@@ -361,6 +361,16 @@ fn a_crash_soon_after_a_power_cut_finds_no_more_losses() {
     assert_eq!(data.start(&[]).stderr(), "");
 }
 
+/// A topic is on the disk before the folders of its partitions are.
+#[test]
+fn a_power_cut_that_takes_all_partitions_leaves_none_without_a_leader() {
+    let data = Data::after(|node| _ = ok(node, &["topic", "create", "t"], b""));
+    ["klog-boot", ".kafka_cleanshutdown"].iter().for_each(|name| fs::remove_file(data.path(name)).unwrap());
+    fs::write(data.path("klog-broker-epoch"), "").unwrap();
+    fs::remove_dir_all(data.path("t-0")).unwrap();
+    ok(&data.start(&[]), &["produce", "t", "-X", "delivery.timeout.ms=20000", "-X", "request.timeout.ms=10000"], b"a\n");
+}
+
 /// A node alone that died between deciding that a topic goes and removing its folder.
 #[test]
 fn what_a_node_was_deleting_when_it_died_is_not_set_aside() {

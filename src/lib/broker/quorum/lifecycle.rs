@@ -107,9 +107,14 @@ async fn tell_waiting(node: &Node) -> Infallible {
 fn logs_of(node: &Node) -> Logs {
     match noted_epoch(node) {
         Some(epoch) => Logs::Whole(epoch),
-        None if node.folder.partitions().is_ok_and(|found| found.is_empty()) => Logs::Gone,
+        None if is_new_disk(node) => Logs::Gone,
         None => Logs::Unsure,
     }
+}
+
+/// That there are no partitions does not say so by itself: a power cut takes those that are young, and may leave the note of the epoch empty.
+fn is_new_disk(node: &Node) -> bool {
+    !node.folder.path().join(EPOCH_FILE).exists() && node.folder.partitions().is_ok_and(|found| found.is_empty())
 }
 
 /// The epoch under which the logs were written, if nothing of them can have been lost since.
