@@ -307,6 +307,8 @@ impl Log {
     pub(super) fn roll(&mut self, now: WallMs) -> io::Result<()> {
         let folder = Arc::clone(&self.folder);
         assert!(self.active().base < self.end, "an empty segment is never rolled");
+        // The disk learns how long this one is before it can learn that another follows.
+        self.append_open()?.seal()?;
         let next = Segment::empty(self.end, now);
         // The spare gets its name last: it is not empty, so a start could not tell it from a segment if this roll came to nothing.
         let is_spare = self.spare_is_ready() && self.roll_close(&folder).and_then(|()| self.spare_take()).is_ok();
@@ -337,7 +339,6 @@ impl Log {
 
     fn roll_close(&mut self, folder: &Path) -> io::Result<()> {
         self.take_snapshot()?;
-        self.append_open()?.seal()?;
         self.active_mut().seal(folder)
     }
 

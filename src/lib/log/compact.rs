@@ -283,6 +283,12 @@ impl Log {
         self.first_unstable(high_watermark).map_or(safe, |first| first.min(safe))
     }
 
+    /// Whether all of the log has to be on the disk before a compaction runs. A transaction's values take the place of older ones because of
+    /// its marker, which may lie far behind them: if a power cut took that, the transaction would be aborted, and its keys left without any.
+    pub fn must_flush_for_compaction(&self) -> bool {
+        self.recovery_point < self.end && self.producers.have_markers()
+    }
+
     /// The next compaction, where the log is kept by `compact` and enough of it is dirty (Kafka's `LogCleanerManager.cleanableOffsets`): never the
     /// active segment, nothing at or above `cleanable_end`, nothing younger than `min.compaction.lag.ms`. One job at a time.
     pub fn compact_job(&self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {

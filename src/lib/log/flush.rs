@@ -137,6 +137,9 @@ impl Log {
         if self.synced_shape != Some(shape) {
             let indexes = |base| [Kind::Index, Kind::TimeIndex, Kind::TxnIndex].map(|kind| kind.path(&self.folder, base));
             job.others.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
+            // What a roll noted of producers is all that is known of them once the segments before are deleted.
+            let begun = self.segments.iter().filter(|segment| self.sealed_end < segment.base);
+            job.others.extend(begun.map(|segment| Kind::Snapshot.path(&self.folder, segment.base)));
             job.others.push(self.folder.join(EPOCH_FILE));
             job.folders.push(self.folder.to_path_buf());
             // The log's own folder may be new.
@@ -260,6 +263,7 @@ mod tests {
             let (segments_count, others) = synced(&mut log, &plain, 1);
             assert_eq!((segments_count, log.sealed_end()), (2, offset(6)));
             assert!(others.contains(&Kind::TimeIndex.path(&own, offset(0))));
+            assert!(others.contains(&Kind::Snapshot.path(&own, offset(6))), "it alone knows producers whose segments are deleted");
             log.truncate_to(offset(5), NOW).expect("cuts");
         }
     }

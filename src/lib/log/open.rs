@@ -32,7 +32,7 @@ use super::segment::{FileLens, Kind, Segment, Youngest};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
-use crate::os::{LogFile, even_if_full, remove_tree, write_file};
+use crate::os::{LogFile, even_if_full, remove_tree, sync_folder, write_file};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, is_old_message};
 
@@ -416,11 +416,17 @@ impl Log {
         if self.end <= from {
             return Ok(());
         }
-        let first = self.segment_of(from);
+        let (first, active) = (self.segment_of(from), self.active_base());
         for segment in self.segments.iter_mut().skip(first) {
             let (found, bytes_len) = replay_segment(segment, &self.folder, from, &mut self.producers)?;
             self.bytes_since_snapshot += bytes_len;
+            // A closed one may count as synced, and behind the next snapshot no start would look for what its index has lost.
+            let must_sync = !found.is_empty() && segment.base < active;
             segment.add_aborted(found, &self.folder)?;
+            if must_sync {
+                sync_segment(&self.folder, segment.base)?;
+                sync_folder(&self.folder)?;
+            }
         }
         Ok(())
     }

@@ -199,6 +199,11 @@ impl Producers {
         ended.into_iter().chain(ongoing).min()
     }
 
+    /// Whether a transaction of any of them has ended here.
+    pub(super) fn have_markers(&self) -> bool {
+        self.entries.values().any(|producer| 0 <= producer.coordinator_epoch)
+    }
+
     /// Forgets ended transactions whose markers lie below the high watermark, the first ones at least.
     pub(super) fn settle(&mut self, high_watermark: Offset) {
         // Those behind one that waits are of no account until it has ended.

@@ -84,6 +84,9 @@ impl Partition {
             if state.replica.are_all_in_sync() { job } else { job.map(CompactJob::keeping_ends) }
         };
         let Some(job) = job else { return Ok(()) };
+        if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
+            return Ok(());
+        }
         job.run(|made| match &mut self.lock().log {
             Some(log) => log.compacted(made),
             None => Ok(false),

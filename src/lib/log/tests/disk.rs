@@ -163,3 +163,17 @@ fn a_log_that_never_rests_lets_go_of_its_closed_segments() {
     assert_eq!(files.iter().map(|file| file.upgrade().is_some()).collect::<Vec<_>>(), [false, false, true]);
     assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).len(), 3);
 }
+
+/// A power cut that keeps the name of the next segment has to keep the length of this one: what it lacks would look like a gap of compaction.
+#[test]
+fn a_segment_has_its_last_length_before_the_next_one_is_made() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for _ in 0..20 {
+        log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+    }
+    let path = |base: i64| folder.path().join("t-0").join(format!("{base:020}.log"));
+    std::fs::create_dir(path(20)).expect("makes");
+    log.roll(NOW).expect_err("a folder is in the way");
+    assert_eq!(path(0).metadata().expect("is there").len(), log.active().bytes_len);
+}
