@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::controller::Record;
-use crate::log::ValidBatch;
+use crate::log::{EndTxn, ValidBatch};
 use crate::replica::Acks;
 use crate::types::{LeaderEpoch, SystemClock, Uuid};
 use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp};
@@ -186,17 +186,37 @@ fn a_leadership_outlives_a_time_without_the_others() {
     assert_eq!(looks(), (false, false));
 }
 
-#[test]
-fn only_what_is_on_the_disk_is_compacted() {
-    let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+/// Has a partition compacted, and gives it three values of one key, each in a segment of its own.
+fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] {
     let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
     (config.topic.compact, config.topic.segment_bytes) = (true, 100);
     partition.configure(clock.tick(), &Arc::new(config));
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("room");
     let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
-    let offsets = [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first);
+    [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first)
+}
+
+/// It is the marker that lets a transaction's values take the place of older ones.
+#[test]
+fn a_marker_in_the_active_segment_is_on_the_disk_before_a_compaction() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    append_keyed(&partition, &clock);
+    let end = EndTxn { producer_id: 5, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
+    partition.append(&ValidBatch::marker(&end, clock.wall()), Acks::All, clock.tick(), clock.wall()).expect("appends");
+    partitions.flush_closed(&clock).expect("syncs");
+    let is_synced = || partition.with_log(|log| log.flush_job().expect("is sound").is_none()).expect("is open");
+    assert!(!is_synced());
+    partitions.compact(&clock).expect("compacts");
+    assert!(is_synced());
+}
+
+#[test]
+fn only_what_is_on_the_disk_is_compacted() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let offsets = append_keyed(&partition, &clock);
     let compacted_to = || partitions.compact(&clock).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
     assert!(compacted_to() <= offsets[0]);
     partitions.flush_closed(&clock).expect("syncs");
