@@ -143,6 +143,20 @@ fn a_signal_leaves_nothing_behind() {
     }
 }
 
+/// A shell that is told to end tells nobody. Who has left our session is meant to stay, as the nodes of another cluster are.
+#[test]
+fn a_signal_also_ends_what_the_command_has_started() {
+    let script = "exec 3<&0; (cat <&3 &); (trap '' TERM; exec cat <&3) & setsid sh -c 'echo ready; exec cat -u' <&3; :";
+    let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", script]);
+    let mut run = Waiting::of(command, temporary);
+    let cats = |run: &Waiting| started_by(run.temporary.path()).into_iter().filter(|words| words.starts_with("cat")).collect::<Vec<_>>();
+    until("all have started", LONG, || (cats(&run).len() == 3).then_some(()));
+    kill(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    until("the run has ended", LONG, || run.child.try_wait().unwrap());
+    assert_eq!(cats(&run), ["cat\0-u\0"]);
+    assert_eq!(run.end().0, Some(128 + Signal::SIGTERM as i32));
+}
+
 #[test]
 fn who_is_to_outlive_the_terminal_does() {
     let mut run = Waiting::start_for_good();

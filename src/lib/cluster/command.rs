@@ -6,20 +6,22 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use nix::libc::{SI_KERNEL, SIGINT};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getsid};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::home::{Home, VARIABLE};
+use super::process::{self, Process};
 use super::signals::{End, Ends};
 use super::watch::{Change, Watch};
-use super::{ClusterState, Died};
+use super::{ClusterState, Died, start};
 use crate::os::end_with_us;
 
 /// How long a command may take to end after an interrupt before it is told more firmly.
@@ -36,7 +38,8 @@ pub struct Ended {
 
 /// Runs `words` with the cluster's brokers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, its state's folder in `KLOG_CLUSTER`, and a link to
 /// `program` first in `PATH`, so that `klog` is this klog and `klog cluster kill 1` means this cluster. `died` hears soon of a node that ends
-/// meanwhile. The signals of `ends` end the command, not us; what ^C at a terminal means is up to the command alone.
+/// meanwhile. The signals of `ends` end the command, not us; what ^C at a terminal means is up to the command alone. After a signal, what the
+/// command has started ends with it.
 pub async fn run(
     home: &Home,
     state: &ClusterState,
@@ -71,13 +74,13 @@ pub async fn run(
             }
         }
     };
-    loop {
+    let signal_came = ends.has_come()?;
+    let status = loop {
         tokio::select! {
             status = child.wait() => {
-                ended.code = code_of(status?);
                 // Both may have ended since we looked last.
                 note(watch.look(), &mut ended);
-                return Ok(ended);
+                break status?;
             }
             changes = watch.changes() => note(changes, &mut ended),
             asked = ends.next() => {
@@ -87,11 +90,29 @@ pub async fn run(
                 }
                 // It may have been sent to the command as well, so it is not sent again: twice means "at once" to many programs.
                 let first = (asked != End::Interrupt).then_some(Signal::SIGTERM);
-                ended.code = code_of(end(&mut child, first).await?);
-                return Ok(ended);
+                break end(&mut child, first).await?;
             }
         }
+    };
+    if signal_came.load(Ordering::SeqCst) {
+        end_orphans(home).await;
     }
+    Ok(Ended { code: code_of(status), ..ended })
+}
+
+/// A shell that is told to end tells nobody, and its clients would wait for good for a cluster that is gone. Who has left our session, as daemons
+/// and nodes do, is meant to stay.
+async fn end_orphans(home: &Home) {
+    let ours = getsid(None);
+    let started = process::started_with(VARIABLE, home.folder());
+    let orphans: Vec<Process> = started.filter(|pid| getsid(Some(Pid::from_raw(*pid))) == ours).filter_map(Process::of).collect();
+    // One that is gone already is what was wanted.
+    orphans.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
+    let deadline = Instant::now() + PATIENCE;
+    for orphan in &orphans {
+        orphan.gone(deadline.saturating_duration_since(Instant::now())).await;
+    }
+    start::kill(&orphans);
 }
 
 /// Ends the command: by what it got already or gets now, after a while by SIGTERM, then by SIGKILL.

@@ -224,6 +224,19 @@ pub fn command_line(pid: i32) -> Vec<String> {
     words
 }
 
+/// The environment that a process was started with, as `NAME=VALUE`; empty where we may not look.
+pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
+    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+    environment.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+}
+
+/// The processes that were started with a variable that names this folder.
+pub fn started_with(variable: &str, folder: &Path) -> impl Iterator<Item = i32> {
+    let mark = [variable.as_bytes(), b"=", folder.as_os_str().as_encoded_bytes()].concat();
+    let pids = fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
+    pids.filter(move |pid| variables(*pid).any(|pair| pair == mark))
+}
+
 /// A process as a person recognises it: its number and the start of its command line.
 pub fn described(pid: i32) -> String {
     const SHOWN_MAX: usize = 100;

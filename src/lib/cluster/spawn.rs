@@ -147,11 +147,7 @@ fn tail(path: &Path, from: u64) -> io::Result<String> {
 
 /// The nodes of the cluster in `home` that run, whatever its state file says: number and words of the command line of each.
 pub fn running_nodes_of(home: &Path) -> Vec<(i32, Vec<String>)> {
-    let mark = [NODE_OF.as_bytes(), b"=", home.as_os_str().as_bytes()].concat();
-    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
-    let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    let is_marked = |pid: &i32| variables(*pid).any(|pair| pair == mark);
-    let marked = pids.filter(is_marked).map(|pid| (pid, process::command_line(pid)));
+    let marked = process::started_with(NODE_OF, home).map(|pid| (pid, process::command_line(pid)));
     marked.filter(|(_, words)| words.get(1).is_some_and(|verb| verb == "serve")).collect()
 }
 
@@ -159,13 +155,7 @@ pub fn running_nodes_of(home: &Path) -> Vec<(i32, Vec<String>)> {
 pub fn secret_of_nodes(home: &Path) -> Option<String> {
     let (node, _) = running_nodes_of(home).into_iter().next()?;
     let prefix = format!("{SECRET}=");
-    variables(node).find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
-}
-
-/// The environment that a process was started with, as `NAME=VALUE`; empty where we may not look.
-fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
-    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    environment.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+    process::variables(node).find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
 }
 
 #[cfg(test)]
