@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use klog::client::{Client, ClientError, ErrorCode, NewTopic, Producer, TopicWriter};
+use klog::client::{Client, ClientError, ErrorCode, NewTopic, Producer, TopicInfo, TopicWriter};
 use klog::types::{TopicName, TopicPartition};
 
 use super::options::{Create, Options};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
+use crate::report::count_of;
 use crate::session::Session;
 
 /// How long a cluster may take to make a topic by itself.
@@ -69,7 +70,10 @@ impl<'a> Writers<'a> {
     pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
         let session = self.session;
         let missing = match session.wait(session.client.topic_now(topic, false)) {
-            Ok(_) => return Ok(session.wait(producer.topic(topic))?),
+            Ok(found) => {
+                self.tell_other_than_asked(&found);
+                return Ok(session.wait(producer.topic(topic))?);
+            }
             Err(error @ ClientError::UnknownTopic { .. }) => error,
             Err(error) => return Err(error.into()),
         };
@@ -88,6 +92,17 @@ impl<'a> Writers<'a> {
                 let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster makes no topics by itself"));
                 Err(failure.hint("--create makes it, as klog topic create does").into())
             }
+        }
+    }
+
+    /// Who gave `--create` numbers would take them for the topic's.
+    fn tell_other_than_asked(&self, found: &TopicInfo) {
+        let Some(Create { partitions, replicas }) = self.create else { return };
+        let has = [found.partitions.len(), found.partitions.first().map_or(0, |first| first.replicas.len())].map(|count| count as u64);
+        let differs = |asked: Option<i32>, has: u64| asked.is_some_and(|asked| u64::try_from(asked) != Ok(has));
+        if differs(*partitions, has[0]) || differs(replicas.map(i32::from), has[1]) {
+            let (partitions, replicas) = (count_of(has[0], "partition"), count_of(has[1], "replica"));
+            self.talk.note(format!("topic {} is there with {partitions} and {replicas} of each: --create leaves it so", found.name));
         }
     }
 
