@@ -29,6 +29,8 @@ use crate::output::{is_abandoned, on_stdout};
 const FLUSH_BYTES: usize = 256 << 10;
 /// How many records go through a pipe one at a time.
 const ONE_BY_ONE: u64 = 1000;
+/// A reader that waits for input has taken it within this time, which is less than the shortest sleep lasts.
+const AT_ONCE: Duration = Duration::from_micros(50);
 /// A step that is taken within this time is followed by one of twice the size.
 const QUICK_STEP: Duration = Duration::from_millis(20);
 /// One that takes longer than this is followed by what would have taken so long.
@@ -312,7 +314,7 @@ impl Handed {
 
     /// Gives whether the reader has taken all of it in time.
     fn wait_until_taken(&mut self, deadline: Instant) -> io::Result<bool> {
-        let mut wait = Duration::from_micros(5);
+        let (began, mut wait) = (Instant::now(), AT_ONCE);
         loop {
             let is_gone = self.reader_is_gone();
             match self.see_taken() {
@@ -320,9 +322,12 @@ impl Handed {
                 false if is_gone => return Err(io::ErrorKind::BrokenPipe.into()),
                 false if deadline <= Instant::now() => return Ok(false),
                 // No event tells that a pipe is empty.
-                false => std::thread::sleep(wait),
+                false if began.elapsed() < AT_ONCE => std::thread::yield_now(),
+                false => {
+                    std::thread::sleep(wait);
+                    wait = (wait * 2).min(Duration::from_millis(5));
+                }
             }
-            wait = (wait * 2).min(Duration::from_millis(5));
         }
     }
 }
