@@ -60,7 +60,8 @@ impl Following {
         let (mut rest, mut stderr) = (String::new(), String::new());
         self.stdout.read_to_string(&mut rest).unwrap();
         self.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-        (status.code(), rest, stderr)
+        // Whether that is said depends on how busy the machine is.
+        (status.code(), rest, stderr.split_inclusive('\n').filter(|line| !line.contains("a second signal")).collect())
     }
 }
 

@@ -133,6 +133,9 @@ fn a_second_signal_ends_a_writer_at_once() {
     stdin.write_all(b"b\n").unwrap();
     stdout.read_line(&mut taken).unwrap();
     assert_eq!(taken, "a\nb\n");
+    interrupt(&child);
+    let mut said = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(said.any(|line| line.contains("a second signal")), "it says how to end the wait");
     let status = until("a later signal ended it", LONG, || {
         interrupt(&child);
         child.try_wait().unwrap()

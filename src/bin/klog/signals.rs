@@ -4,11 +4,17 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use klog::cluster::{End, Ends};
 use nix::sys::signal::Signal;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::watch;
+
+use crate::output::Talk;
+
+/// A verb that has not ended so long after a signal says why.
+const LINGERS_AFTER: Duration = Duration::from_secs(3);
 
 /// This thread leaves these signals to the main one: that may hold them back, and knows of one before it does anything else.
 pub fn deafen() {
@@ -31,20 +37,20 @@ pub struct StopFd {
 
 impl Stop {
     /// Takes over these signals.
-    pub fn install() -> io::Result<Stop> {
-        Stop::install_with(|| {})
+    pub fn install(talk: Talk) -> io::Result<Stop> {
+        Stop::install_with(talk, || {})
     }
 
     /// The same, and something that a thread can poll for.
-    pub fn install_fd() -> io::Result<StopFd> {
+    pub fn install_fd(talk: Talk) -> io::Result<StopFd> {
         let (readable_when_asked, writer) = rustix::pipe::pipe()?;
-        let stop = Stop::install_with(move || {
+        let stop = Stop::install_with(talk, move || {
             let _ = rustix::io::write(&writer, b"!");
         })?;
         Ok(StopFd { stop, readable_when_asked })
     }
 
-    fn install_with(on_first: impl Fn() + Send + 'static) -> io::Result<Stop> {
+    fn install_with(talk: Talk, on_first: impl FnOnce() + Send + 'static) -> io::Result<Stop> {
         // A thread of its own: any other may stand in a write that nobody reads, or wait for one that does.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
         let mut ends = {
@@ -55,13 +61,17 @@ impl Stop {
         let (sender, asked) = watch::channel(false);
         std::thread::Builder::new().spawn(move || {
             deafen();
+            runtime.block_on(ends.next());
+            sender.send_replace(true);
+            on_first();
+            // Stderr may stand still, too.
+            let _ = std::thread::Builder::new().spawn(move || tell_lingering(talk));
             loop {
-                let end = runtime.block_on(ends.next());
-                // A terminal that goes says so twice: the shell does, and the kernel when the shell is gone.
-                if sender.send_replace(true) && end != End::Hangup {
-                    std::process::exit(end.code().into());
+                match runtime.block_on(ends.next()) {
+                    // That nobody looks any more is no reason to hurry.
+                    End::Hangup => (),
+                    end => std::process::exit(end.code().into()),
                 }
-                on_first();
             }
         })?;
         Ok(Stop { asked, has_come })
@@ -78,6 +88,12 @@ impl Stop {
         // The sender lives as long as the process does.
         let _ = self.asked.wait_for(|asked| *asked).await;
     }
+}
+
+/// To end well may take minutes where a broker is silent.
+fn tell_lingering(talk: Talk) {
+    std::thread::sleep(LINGERS_AFTER);
+    talk.note("what was begun is still being finished; a second signal ends at once, without that");
 }
 
 /// What a wait for input ended with.

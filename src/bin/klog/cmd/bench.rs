@@ -91,7 +91,7 @@ impl Place {
             }
         }
         let session = Session::open_parallel(target)?;
-        let stop = Stop::install()?;
+        let stop = Stop::install(talk)?;
         let named = text(matches, "topic");
         let name = named.map_or_else(|| format!("klog-bench-{}", std::process::id()), str::to_owned);
         let topic = TopicName::new(&name).map_err(klog::client::ClientError::from)?;

@@ -102,7 +102,7 @@ impl Place {
             return Err(Failure::failed("too_few_nodes", message).hint("klog cluster up -n 3").into());
         }
         let session = Session::open_parallel(session::config_of_own(matches, talk, &state.brokers(), "the cluster")?)?;
-        let stop = Stop::install()?;
+        let stop = Stop::install(talk)?;
         let name = format!("klog-failover-{}", std::process::id());
         let topic = TopicName::new(&name).map_err(klog::client::ClientError::from)?;
         let new = NewTopic {

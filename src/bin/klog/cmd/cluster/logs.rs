@@ -53,14 +53,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         log.write(lines.get(from..).unwrap_or_default())?;
     }
     match matches.get_flag("follow") {
-        true => runtime()?.block_on(follow(&mut logs)),
+        true => runtime()?.block_on(follow(&mut logs, talk)),
         // A last line without an end is data too.
         false => logs.iter_mut().try_for_each(Log::write_begun),
     }
 }
 
-async fn follow(logs: &mut [Log]) -> anyhow::Result<()> {
-    let mut stop = Stop::install()?;
+async fn follow(logs: &mut [Log], talk: Talk) -> anyhow::Result<()> {
+    let mut stop = Stop::install(talk)?;
     loop {
         for log in &mut *logs {
             let lines = log.lines()?;

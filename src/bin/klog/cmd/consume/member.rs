@@ -11,7 +11,6 @@ use super::ends::Plan;
 use super::options::Options;
 use super::{POLL, Reading};
 use crate::exit::{self, Failure};
-use crate::signals::Stop;
 
 /// How long a member that ends waits until its group takes commits again.
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
@@ -32,13 +31,13 @@ impl Reading<'_> {
     }
 
     /// In a group: where nothing was committed, reading begins as `-o` says.
-    pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, stop: &mut Stop) -> anyhow::Result<()> {
+    pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> anyhow::Result<()> {
         let tps: Vec<TopicPartition> = partitions.iter().cloned().collect();
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
         let committed = loop {
             let asked = tokio::select! {
                 asked = self.consumer.committed(&tps) => asked,
-                () = stop.wait() => return Ok(()),
+                () = self.stop.wait() => return Ok(()),
             };
             match asked {
                 Err(error) if error.is_retriable() && !plan.has_end() => self.talk.explain(format!("positions are not known yet: {error}")),

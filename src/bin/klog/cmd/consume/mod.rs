@@ -72,12 +72,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let leaderless = if plan.has_end() { BTreeSet::new() } else { tell_leaderless(&session, &topics, &options, talk) };
     let windows = options.tail.map(|count| Windows::new(&session, &options, &topics, count)).transpose()?;
     // Up to here nothing was read, so a signal ended the process at once.
-    let stop = Stop::install()?;
     let mut reading = Reading {
         printer: Printer::new(&options),
         merge: options.by_time.then(Merge::default),
         out: Handed::stdout(options.group.is_some())?,
-        stop: stop.clone(),
+        stop: Stop::install(talk)?,
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
@@ -92,14 +91,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     reading.consumer.show_control(options.control);
     let ended = session.wait(async {
         if let Some(windows) = windows {
-            let Some(ends) = reading.tail(windows, &options, stop.clone()).await? else { return Ok(reading.outcome()) };
+            let Some(ends) = reading.tail(windows, &options).await? else { return Ok(reading.outcome()) };
             plan = Plan::after(&ends);
         }
         // The group says what its members read.
         if options.group.is_none() && !plan.has_end() {
             reading.later = Some(Later::new(&session.client, wanted, options.partitions.clone()));
         }
-        reading.read(&options, &topics, &mut plan, stop).await
+        reading.read(&options, &topics, &mut plan).await
     });
     let wants_all = options.exit || plan.has_end() || options.count.is_some();
     let ended = ended.or_else(|error| if error.is::<Stopped>() { reading.stopped(wants_all) } else { Err(error) });
@@ -206,7 +205,7 @@ struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    async fn read(&mut self, options: &Options, topics: &[TopicName], plan: &mut Plan, mut stop: Stop) -> anyhow::Result<Ended> {
+    async fn read(&mut self, options: &Options, topics: &[TopicName], plan: &mut Plan) -> anyhow::Result<Ended> {
         if self.in_group {
             self.subscribe(options, topics).await?;
         } else {
@@ -225,12 +224,12 @@ impl Reading<'_> {
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
         let mut full = false;
-        while !stop.asked() && !full && !plan.is_done() {
+        while !self.stop.asked() && !full && !plan.is_done() {
             let wait = if idle { POLL } else { Duration::ZERO };
             let asked_at = Instant::now();
             let event = tokio::select! {
                 event = self.consumer.poll(wait) => event?,
-                () = stop.wait() => break,
+                () = self.stop.wait() => break,
             };
             if let Some(merge) = &mut self.merge {
                 merge.waits(asked_at.elapsed());
@@ -257,7 +256,7 @@ impl Reading<'_> {
                 Some(event) => {
                     idle = false;
                     let is_backlog = matches!(&event, Event::Records(fetched) if self.is_backlog(fetched));
-                    full = self.on_event(event, options.count, plan, &mut stop).await?;
+                    full = self.on_event(event, options.count, plan).await?;
                     if is_backlog {
                         last_record = Instant::now();
                     }
@@ -322,7 +321,7 @@ impl Reading<'_> {
         if self.failed { Ended::Failed } else { Ended::Done }
     }
 
-    async fn on_event(&mut self, event: Event, count: Option<u64>, plan: &mut Plan, stop: &mut Stop) -> anyhow::Result<bool> {
+    async fn on_event(&mut self, event: Event, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
         if let Event::Records(fetched) = &event {
             if self.ours.contains(fetched.tp()) {
                 self.out.began(fetched.tp(), fetched.from_offset());
@@ -342,14 +341,14 @@ impl Reading<'_> {
         match event {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),
             Event::Records(fetched) => return self.print(&fetched, count, plan),
-            Event::Assigned(partitions) => self.assigned(&partitions, plan, stop).await?,
+            Event::Assigned(partitions) => self.assigned(&partitions, plan).await?,
             Event::Revoked(partitions) => {
                 self.hand_over(Until::Taken)?;
                 let positions = self.positions();
                 tokio::select! {
                     settled = self.commits.settle(&self.consumer, positions) => drop(settled?),
                     // The last commit says it all: until the next poll, which never comes, the partitions are ours.
-                    () = stop.wait() => return Ok(false),
+                    () = self.stop.wait() => return Ok(false),
                 }
                 if self.commits.take_put_out() {
                     self.tell_put_out();

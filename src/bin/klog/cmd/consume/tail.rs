@@ -15,7 +15,6 @@ use super::{POLL, Reading, Stopped, partitions};
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
 use crate::session::{LEADERLESS_MAX, Session};
-use crate::signals::Stop;
 
 /// What is known of the ends of partitions.
 pub struct Windows {
@@ -112,12 +111,7 @@ impl Windows {
 
 impl Reading<'_> {
     /// Prints the last records. Gives where to read on, if there is more to do.
-    pub async fn tail(
-        &mut self,
-        mut windows: Windows,
-        options: &Options,
-        mut stop: Stop,
-    ) -> anyhow::Result<Option<BTreeMap<TopicPartition, Offset>>> {
+    pub async fn tail(&mut self, mut windows: Windows, options: &Options) -> anyhow::Result<Option<BTreeMap<TopicPartition, Offset>>> {
         self.consumer.give_up_after(Some(LEADERLESS_MAX));
         loop {
             let asked = windows.next();
@@ -132,7 +126,7 @@ impl Reading<'_> {
             while !open.is_empty() {
                 let event = tokio::select! {
                     event = self.consumer.poll(POLL) => event?,
-                    () = stop.wait() => return Err(Stopped.into()),
+                    () = self.stop.wait() => return Err(Stopped.into()),
                 };
                 let passed = match event {
                     Some(event) => {

@@ -300,7 +300,7 @@ impl Mirror {
         let follow = later.is_some();
         let Begin { positions, noted, total } = self.begin(topics, &BTreeSet::new(), follow)?;
         let trails = noted.iter().map(|(tp, (_, trail))| (tp.clone(), trail.clone())).collect();
-        let mut stop = Stop::install()?;
+        let mut stop = Stop::install(self.talk)?;
         let mut relay = Relay::new(&self.from, &self.to, &routes(topics), trails, None, self.talk)?;
         relay.read(&positions)?;
         let began = Instant::now();

@@ -54,7 +54,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let outcome = Outcome::new(&options, onlooker.clone(), talk)?;
     let mut sink = Sink::new(&session, &options, outcome.clone(), onlooker.clone(), talk)?;
     // Up to here nothing was read, so a signal ended the process at once.
-    let stop = Stop::install_fd()?;
+    let stop = Stop::install_fd(talk)?;
     session.enter(|| tokio::spawn(tell_waiting(session.client.clone(), sink.setback(), outcome.clone(), talk)));
     let started = Instant::now();
     let mut fed = Fed::default();

@@ -52,7 +52,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let client = session.client.clone();
     let looker = Looker { home: local(&client), client, wanted, began: Instant::now(), groups: Default::default() };
     let outcome = match live {
-        true => session.wait(watch(looker, interval)),
+        true => session.wait(watch(looker, interval, talk)),
         false => session.wait(snapshot(looker, interval, missing, talk)),
     };
     // What is still asked of brokers is of no interest any more.
@@ -83,7 +83,7 @@ fn local(client: &Client) -> Option<Home> {
 }
 
 async fn snapshot(mut looker: Looker, interval: Duration, missing: Vec<Missing>, talk: Talk) -> anyhow::Result<()> {
-    let mut stop = Stop::install()?;
+    let mut stop = Stop::install(talk)?;
     let looked = async {
         let before = looker.look().await;
         tokio::time::sleep(interval).await;
@@ -109,8 +109,8 @@ async fn snapshot(mut looker: Looker, interval: Duration, missing: Vec<Missing>,
     if picture.problems.is_empty() { Ok(()) } else { Err(Silent(FAILED).into()) }
 }
 
-async fn watch(mut looker: Looker, interval: Duration) -> anyhow::Result<()> {
-    let mut stop = Stop::install()?;
+async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Result<()> {
+    let mut stop = Stop::install(talk)?;
     let home = looker.home.clone();
     let mut hand = Hand { acts: home.is_some(), ..Hand::default() };
     let mut screen = Screen::open()?;

@@ -41,7 +41,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let earlier = txn.filter(|_| there.is_some());
     let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
     // A signal must not come between making the target and noting whose it is: no later run would go on.
-    let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install());
+    let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
@@ -86,7 +86,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let tps = place::partitions_of(&session, from.as_str(), None)?;
-    let mut stop = early_stop.unwrap_or_else(Stop::install)?;
+    let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
     let mut relay = Relay::new(&session, &session, &routes, BTreeMap::new(), txn, talk)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
