@@ -286,12 +286,30 @@ fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, 
     place
 }
 
+fn nobody_leads_until_another_is_elected(place: &Place) {
+    let up = place.cluster("up -d").good();
+    assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
+    place.cluster("elect --unclean -y").good();
+    assert_eq!(words(place, "consume t -e").good().stdout, "a\nb\n");
+}
+
 #[test]
 fn a_replica_that_has_lost_records_takes_none_from_the_others() {
     let place = after_accident_of_last_leader(2, |folder, _| fs::remove_dir_all(folder.join("t-0")).unwrap());
     place.cluster("up -d").good();
     assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
     assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0, and went to 2 before"));
+}
+
+/// No note tells of a partition that is young. The node may have nothing else, or older ones.
+#[test]
+fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
+    let place = after_accident_of_last_leader(1, |folder, _| {
+        fs::remove_dir_all(folder.join("t-0")).unwrap();
+        let notes = ["klog-boot", ".kafka_cleanshutdown", "replication-offset-checkpoint", "recovery-point-offset-checkpoint"];
+        notes.iter().for_each(|name| fs::remove_file(folder.join(name)).unwrap());
+    });
+    nobody_leads_until_another_is_elected(&place);
 }
 
 #[test]
@@ -303,10 +321,7 @@ fn an_old_copy_of_a_node_does_not_lead() {
             .unwrap();
         fs::remove_dir_all(folder).and_then(|()| fs::rename(copy, folder)).unwrap();
     });
-    let up = place.cluster("up -d").good();
-    assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
-    place.cluster("elect --unclean -y").good();
-    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+    nobody_leads_until_another_is_elected(&place);
 }
 
 #[test]

@@ -237,17 +237,18 @@ impl Partitions {
     }
 
     /// Opens everything that the image gives to this node, and returns the partitions whose logs have lost committed records: the controller has to
-    /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
-    /// [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
+    /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds those again that were noted. Blocks; to be called once,
+    /// before [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
     pub fn open(&self, wanted: &Wanted<'_>, removed: &BTreeSet<TopicId>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
         let sorted = self.sort_out(wanted, &noted, removed)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
-        let short = self.find_short(wanted.image, &noted, &sorted);
+        let mut short = BTreeSet::from_iter(self.find_short(wanted.image, &noted, &sorted));
+        short.extend(self.find_taken_whole(wanted.image, &noted, &sorted));
         self.folder.begin()?;
-        Ok(short)
+        Ok(short.into_iter().collect())
     }
 
     /// Makes the partitions what the image says. Blocks for as long as folders are made or renamed. Does what it can: after an error the

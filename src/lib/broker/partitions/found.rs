@@ -85,6 +85,21 @@ impl Partitions {
         }
         short
     }
+
+    /// The replicas of which a power cut has left no folder, as it does with young ones, of which no note tells. They may have had committed records, and
+    /// whatever another replica has is more.
+    pub(super) fn find_taken_whole(&self, image: &ClusterImage, noted: &Noted, sorted: &Sorted) -> Vec<(TopicId, PartitionIndex)> {
+        let mut taken = Vec::new();
+        for topic in image.topics().filter(|_| noted.shutdown == Shutdown::PowerLost) {
+            for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
+                let tp = TopicPartition { topic: topic.name.clone(), partition: index };
+                if 1 < partition.replicas.len() && partition.replicas.contains(&self.me) && !sorted.here.contains(&tp) {
+                    taken.push((topic.id, index));
+                }
+            }
+        }
+        taken
+    }
 }
 
 /// What [`Partitions::sort_out`] leaves.
