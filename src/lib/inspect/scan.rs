@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::types::limits;
-use crate::wire::records::{BatchHeader, BatchView, Record, RecordError, is_old_message};
+use crate::wire::records::{BatchHeader, BatchView, Compression, Record, RecordError, ends_amid_field, is_old_message};
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -96,7 +96,7 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
                         format!("{name} has whole records at byte {position} as Kafka wrote them before 0.11, which klog cannot read");
                     return Err(io::Error::new(io::ErrorKind::Unsupported, text));
                 }
-                let end = next_batch(&mut bytes, position, last_offset, segment_base)?;
+                let end = next_batch(&mut bytes, position, last_offset)?;
                 let bytes_len = end.unwrap_or(bytes.file_len) - position;
                 let piece = match end.is_none() && bytes.is_zero(position)? {
                     true => Piece::Room { position, bytes_len },
@@ -164,7 +164,7 @@ fn next_base(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<O
     if let Ok(next) = batch_at(bytes, position, last_offset)? {
         return Ok(Some(next.header().base_offset));
     }
-    let Some(behind) = next_batch(bytes, position, last_offset, None)? else { return Ok(None) };
+    let Some(behind) = next_batch(bytes, position, last_offset)? else { return Ok(None) };
     Ok(batch_at(bytes, behind, last_offset)?.ok().map(|next| next.header().base_offset))
 }
 
@@ -187,17 +187,18 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
     Ok(checked.map_err(|error| error.to_string()))
 }
 
-/// Where the log goes on behind the damage at `position`. A record's value may hold whole batches, so what lies within the length that a
-/// header there says counts only where that length is shown to be wrong. Where the header is lost too, nothing tells such a value from the log.
-fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64, segment_base: Option<i64>) -> io::Result<Option<u64>> {
+/// Where the log goes on behind the damage at `position`. A record's value may hold whole batches. The length in the damaged batch's header does
+/// not tell them from the log, for no checksum is over it: its records have to lead there, too. Where those are lost or packed, a whole batch counts.
+fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
-    // Noise may read as a header, but hardly as one with an offset that fits.
-    let least = last_offset.saturating_add(1).max(segment_base.unwrap_or(0));
-    let fits = |header: &BatchHeader| (least..=least.saturating_add(OFFSETS_MAX)).contains(&header.base_offset);
-    let Some(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?).ok().filter(fits) else { return Ok(Some(first)) };
+    let is_plain = |header: &BatchHeader| header.attributes.compression() == Ok(Compression::None);
+    let Some(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?).ok().filter(is_plain) else { return Ok(Some(first)) };
     let said_end = position + damaged.total_len() as u64;
-    // No checksum is over the length.
-    if said_end <= first || damaged.is_checksum_of(bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?) {
+    if said_end <= first {
+        return Ok(Some(first));
+    }
+    let before = bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
+    if !ends_amid_field(before.get(HEADER_BYTES..).unwrap_or_default(), damaged.records_count) {
         return Ok(Some(first));
     }
     let mut found = Some(first);
@@ -291,6 +292,10 @@ mod tests {
 
     #[track_caller]
     fn check(parts: &[&[u8]], expected: &[&str]) {
+        assert_eq!(pieces(parts), expected);
+    }
+
+    fn pieces(parts: &[&[u8]]) -> Vec<String> {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), parts.concat()).expect("writes");
         let mut seen = Vec::new();
@@ -303,7 +308,7 @@ mod tests {
             ControlFlow::Continue(())
         });
         scanned.expect("readable");
-        assert_eq!(seen, expected);
+        seen
     }
 
     #[test]
@@ -353,5 +358,18 @@ mod tests {
         check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
         long[HEADER_BYTES] ^= 1;
         check(&[&a, &long, &batch(2, "c")], &["batch 0", &long_len, "batch 2"]);
+    }
+
+    #[test]
+    fn nor_does_it_with_any_second_fault() {
+        let whole = [batch(0, "a"), batch(1, "b"), batch(2, "c"), batch(3, "d")].concat();
+        let len = whole.len() / 4;
+        // Offsets have no checksum, so a batch with another one there is whole.
+        for (at, bit) in (len..3 * len).filter(|at| 8 <= at % len).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+            let mut bytes = whole.clone();
+            bytes[len + 9] ^= 1;
+            bytes[at] ^= 1 << bit;
+            assert_eq!(pieces(&[&bytes]).last().map(String::as_str), Some("batch 3"), "bit {bit} of byte {at}");
+        }
     }
 }

@@ -171,11 +171,6 @@ impl BatchHeader {
         })
     }
 
-    /// Whether its checksum is that of these bytes, which begin with it, whatever it says of their length.
-    pub fn is_checksum_of(&self, batch: &[u8]) -> bool {
-        self.crc == crc_of(batch)
-    }
-
     /// Bytes of the whole batch.
     pub fn total_len(&self) -> usize {
         PREFIX_LEN + usize::try_from(self.batch_len).unwrap_or(0)

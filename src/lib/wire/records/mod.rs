@@ -37,7 +37,7 @@ pub use compression::{Compression, compress, decompress};
 pub use control::{ControlType, control_batch};
 pub use header::{Attributes, BatchHeader, BatchMut, HEADER_LEN, PREFIX_LEN, TimestampType};
 pub use old::is_old_message;
-pub use record::{Header, Headers, Record, RecordIter};
+pub use record::{Header, Headers, Record, RecordIter, ends_amid_field};
 pub use skim::Skimmed;
 
 /// Why bytes are not the batch, or the record, that they should be.

@@ -112,9 +112,21 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
+/// Whether `bytes`, with which the unpacked records of a batch begin, end amid the key, the value or a header of one of them.
+pub fn ends_amid_field(bytes: &[u8], records_count: i32) -> bool {
+    let mut cursor = Cursor { bytes };
+    for _ in 0..records_count {
+        let before = cursor.clone();
+        if cursor.record().is_none() {
+            return before.ends_amid_field() == Some(true);
+        }
+    }
+    false
+}
+
 /// What is left of some bytes. `None` from any of its readers: they are not what they should be.
 ///
-/// All of them are inlined by force: one that is called has the cursor live in memory, and every field waits for the store of the one before.
+/// Those for whole records are inlined by force: one that is called has the cursor live in memory, and every field waits for the store of the one before.
 #[derive(Clone, Debug)]
 struct Cursor<'a> {
     bytes: &'a [u8],
@@ -140,6 +152,27 @@ impl<'a> Cursor<'a> {
         }
         // Kafka refuses a record that is longer than its fields (DefaultRecord.readFrom).
         body.bytes.is_empty().then_some(Record { timestamp_delta, offset_delta, key, value, headers })
+    }
+
+    /// Of a record that is not whole: whether a field goes on behind the end, and lies within the record's length.
+    fn ends_amid_field(mut self) -> Option<bool> {
+        let length = usize::try_from(self.varint()?).ok()?;
+        let lacking = length.checked_sub(self.bytes.len())?;
+        self.take(1)?;
+        self.varlong()?;
+        self.varint()?;
+        let (mut field, mut fields_count) = (0, 2);
+        while field < fields_count {
+            let field_len = usize::try_from(self.varint()?).unwrap_or(0);
+            if self.take(field_len).is_none() {
+                return Some(field_len - self.bytes.len() <= lacking);
+            }
+            field += 1;
+            if field == 2 {
+                fields_count += 2 * i64::from(self.varint()?);
+            }
+        }
+        None
     }
 
     #[inline(always)]
