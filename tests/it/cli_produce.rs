@@ -316,6 +316,33 @@ fn a_run_that_is_broken_off_keeps_what_failed_before_and_since() {
 }
 
 #[test]
+fn what_failed_before_is_read_to_its_end_also_where_it_can_get_no_other_name() {
+    let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
+    let failed = folder.path().join("f".repeat(255));
+    fs::write(&failed, "before\n").unwrap();
+    let reader = File::open(&failed).unwrap();
+    ok(&node, &["produce", "t", "--failed", failed.to_str().unwrap()], b"a\n");
+    assert_eq!(io::read_to_string(reader).unwrap(), "before\n");
+}
+
+/// As with `2>&1 | less`.
+#[test]
+fn lines_of_the_report_and_others_in_one_pipe_stay_whole() {
+    let (node, input) = (node_with_topic(), tempfile::NamedTempFile::new().unwrap());
+    fs::write(&input, format!("{}no json\n", "{\"value\":\"a\"}\n".repeat(2000)).repeat(150)).unwrap();
+    let (reader, pipe) = io::pipe().unwrap();
+    let flags = ["-J", "-l", input.path().to_str().unwrap(), "--report", "stored %i\\n", "--failed", "/dev/stdout"];
+    let mut child = writer(&node, &flags).stdout(pipe.try_clone().unwrap()).stderr(pipe).spawn().unwrap();
+    let is_whole = |line: &str| match line.strip_prefix("stored ") {
+        Some(number) => number.parse::<u32>().is_ok(),
+        None => line.starts_with("klog: ") && !line.contains("stored 1") || serde_json::from_str::<serde_json::Map<_, _>>(line).is_ok(),
+    };
+    // Byte by byte it is slower than the writer.
+    let torn: Vec<String> = BufReader::with_capacity(1, reader).lines().map(Result::unwrap).filter(|line| !is_whole(line)).collect();
+    assert_eq!((child.wait().unwrap().code(), torn), (Some(1), Vec::new()));
+}
+
+#[test]
 fn a_measurement_that_is_broken_off_says_so() {
     let node = node_with_topic();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));

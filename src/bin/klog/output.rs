@@ -128,7 +128,8 @@ impl Talk {
 
     fn say(&self, text: &str) {
         let _ = io::stdout().flush();
-        let _ = writeln!(io::stderr(), "klog: {}", harmless(text));
+        // In one write, so that nobody else's comes between its parts.
+        let _ = io::stderr().write_all(format!("klog: {}\n", harmless(text)).as_bytes());
     }
 
     /// Writes the one JSON object of this command.

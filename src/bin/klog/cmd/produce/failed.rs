@@ -6,6 +6,8 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use nix::libc::PIPE_BUF;
+
 /// Where records that were not stored are kept.
 pub struct FailedFile {
     path: PathBuf,
@@ -39,7 +41,8 @@ impl FailedFile {
     /// Opens it, so that a wrong name fails before anything is read.
     pub fn open(path: &Path) -> io::Result<FailedFile> {
         let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
-        let file = BufWriter::new(File::options().write(true).create(true).truncate(!is_old).open(path)?);
+        // No more at a time than a pipe takes whole: it may be stdout.
+        let file = BufWriter::with_capacity(PIPE_BUF, File::options().write(true).create(true).truncate(!is_old).open(path)?);
         Ok(FailedFile { path: path.to_owned(), file, earlier: if is_old { Earlier::InPlace } else { Earlier::Nothing }, broken: None })
     }
 
@@ -81,8 +84,14 @@ impl FailedFile {
         let mode = self.path.metadata().map_or(0o600, |old| old.mode());
         let names = std::iter::once("before".to_owned()).chain((2..).map(|number: u64| format!("before{number}")));
         let free = names.map(|name| self.path.with_added_extension(name)).find(|aside| aside.symlink_metadata().is_err());
-        self.earlier = free.filter(|aside| fs::rename(&self.path, aside).is_ok()).map_or(Earlier::Nothing, Earlier::Aside);
-        self.file = BufWriter::new(File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path)?);
+        let aside = free.filter(|aside| fs::rename(&self.path, aside).is_ok());
+        if aside.is_none() {
+            let _ = fs::remove_file(&self.path);
+        }
+        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path);
+        // Without a new file all stays as it was, and the next line tries again.
+        self.file = BufWriter::new(file.inspect_err(|_| aside.iter().for_each(|aside| _ = fs::rename(aside, &self.path)))?);
+        self.earlier = aside.map_or(Earlier::Nothing, Earlier::Aside);
         Ok(())
     }
 }

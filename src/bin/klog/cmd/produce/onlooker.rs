@@ -1,5 +1,5 @@
 //! Stdout of `-T` and `--report`, written by a thread of its own. A slow reader holds up the reading of more input, and nothing else: not records
-//! that are on their way, whose time would run out, nor the end of a transaction. Must never know what is written.
+//! that are on their way, whose time would run out, nor the end of a transaction. Must never know what the lines say.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -7,6 +7,8 @@ use std::os::fd::AsFd as _;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
+
+use nix::libc::PIPE_BUF;
 
 use crate::output::{Talk, shown};
 use crate::signals::{self, StopFd};
@@ -85,7 +87,7 @@ impl Shared {
         let mut bytes = Vec::new();
         loop {
             std::mem::swap(&mut bytes, &mut self.once(|backlog| !backlog.bytes.is_empty()).bytes);
-            let written = stdout.as_mut().map_or(Ok(()), |stdout| stdout.write_all(&bytes));
+            let written = stdout.as_mut().map_or(Ok(()), |stdout| write_lines(stdout, &bytes));
             stdout = stdout.filter(|_| written.is_ok());
             let told = shown(written).inspect_err(|error| talk.warn(format!("{error}; records are stored all the same")));
             let mut backlog = self.backlog();
@@ -95,4 +97,14 @@ impl Shared {
             self.changed.notify_all();
         }
     }
+}
+
+/// In pieces that a pipe takes whole, each up to the end of a line: stderr and `--failed` may go into the same one.
+fn write_lines(stdout: &mut File, mut bytes: &[u8]) -> io::Result<()> {
+    while let Some(most) = bytes.get(..PIPE_BUF) {
+        let (piece, rest) = bytes.split_at(memchr::memrchr(b'\n', most).map_or(PIPE_BUF, |at| at + 1));
+        stdout.write_all(piece)?;
+        bytes = rest;
+    }
+    stdout.write_all(bytes)
 }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -53,6 +53,9 @@ impl<'a> Source<'a> {
 
     /// A file.
     pub fn file(path: &Path, stop: &'a StopFd) -> io::Result<Source<'a>> {
+        if !path.metadata()?.file_type().is_fifo() {
+            return Ok(Source::of(File::open(path)?, stop));
+        }
         // A named pipe would not open before it has a writer, whatever signal comes.
         let file = File::options().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path)?;
         fcntl(&file, FcntlArg::F_SETFL(OFlag::empty()))?;
