@@ -42,6 +42,8 @@ pub struct Quorum<D> {
     handed_out: u64,
     /// The last role that was handed out.
     role: (Option<BrokerId>, u64, bool),
+    /// Whether there was a leader since the start.
+    was_led: bool,
     snapshot_wanted: bool,
     /// A newcomer has everything now that was committed before it came; its file does not say so yet.
     learned: bool,
@@ -109,6 +111,7 @@ impl<D: Disk> Quorum<D> {
             members,
             handed_out: applied,
             role: (None, 0, false),
+            was_led: false,
             snapshot_wanted: false,
             learned: false,
             founded: false,
@@ -260,11 +263,15 @@ impl<D: Disk> Quorum<D> {
         self.campaign_now();
     }
 
-    /// Whether this node is the one of a new cluster that should call [`Quorum::campaign`] as soon as it has reached a majority.
-    pub fn may_campaign_at_once(&self) -> bool {
-        let raft = &self.node.raft;
-        let untouched = raft.raft_log.last_index() == BEGINNING.index && raft.term == BEGINNING.term && raft.leader_id == raft::INVALID_ID;
-        untouched && self.voters().first() == Some(&self.config.me)
+    /// Takes note of the other nodes that this one can call now. Nodes that start together need not wait for a timeout: as soon as a majority can
+    /// hear each other, the first of them campaigns. To found a cluster so soon takes all of them, for the one that is late may have one.
+    pub fn peers_reached(&mut self, reached: &BTreeSet<BrokerId>) {
+        let (me, voters) = (self.config.me, self.voters());
+        let heard: Vec<BrokerId> = voters.iter().copied().filter(|voter| *voter == me || reached.contains(voter)).collect();
+        let needed = if self.would_found() { voters.len() } else { voters.len() / 2 + 1 };
+        if !self.was_led && self.node.raft.leader_id == raft::INVALID_ID && needed <= heard.len() && heard.first() == Some(&me) {
+            self.campaign();
+        }
     }
 
     /// Takes evidence that the leader's process is dead: it is forgotten, so that nobody is refused a vote for its sake, and this node campaigns,
@@ -571,6 +578,7 @@ impl<D: Disk> Quorum<D> {
         if role != self.role {
             self.role = role;
             let (leader, term, i_lead) = role;
+            self.was_led |= leader.is_some();
             self.out.push(Output::Role { leader, term, i_lead });
         }
     }

@@ -367,10 +367,8 @@ impl World {
             self.with(node, Node::start);
             let life = self.nodes.get(&node).map_or(0, |it| it.life);
             self.at(self.now, What::Poll { node, life });
-            // The first node of a new cluster that reaches the others does not wait for a timeout.
-            if let Some(run) = self.nodes.get_mut(&node).and_then(|it| it.run.as_mut()).filter(|run| run.quorum.may_campaign_at_once()) {
-                run.quorum.campaign();
-            }
+            let running = self.nodes.iter().filter(|(_, it)| it.run.is_some()).map(|(node, _)| id(*node)).collect();
+            self.nodes.values_mut().filter_map(|it| it.run.as_mut()).for_each(|run| run.quorum.peers_reached(&running));
         }
     }
 

@@ -131,8 +131,6 @@ pub struct Driver {
 /// What the thread remembers between asks.
 struct Memory {
     dead: BTreeSet<BrokerId>,
-    /// Whether there was a leader since the start.
-    led: bool,
     /// Whether a snapshot is on its way.
     snapshot_asked: bool,
     next_tick: Instant,
@@ -146,7 +144,7 @@ impl Driver {
     /// Works until it is told to stop, or until the disk fails: then nothing is said or voted any more.
     pub fn run(mut self) -> Result<(), RaftError> {
         let next_tick = Instant::now() + TICK;
-        let mut memory = Memory { dead: BTreeSet::new(), led: false, snapshot_asked: false, next_tick, other: None, silent_ticks: 0 };
+        let mut memory = Memory { dead: BTreeSet::new(), snapshot_asked: false, next_tick, other: None, silent_ticks: 0 };
         let mut out = Vec::new();
         loop {
             self.quorum.drain(&mut out)?;
@@ -228,15 +226,7 @@ impl Driver {
         if reach.is_founded {
             self.quorum.cluster_exists();
         }
-        // Nodes that start together need not wait for a timeout: as soon as a majority can hear each other, the first of them asks. To found a
-        // cluster so soon takes all of them, for the one that is late may have one.
-        let status = self.quorum.status();
-        let heard: BTreeSet<BrokerId> =
-            status.voters.iter().copied().filter(|voter| *voter == self.me || reach.connected.contains(voter)).collect();
-        let needed = if self.quorum.would_found() { status.voters.len() } else { status.voters.len() / 2 + 1 };
-        if !memory.led && needed <= heard.len() && heard.first() == Some(&self.me) && status.leader.is_none() {
-            self.quorum.campaign();
-        }
+        self.quorum.peers_reached(&reach.connected);
         memory.dead = reach.dead;
     }
 
@@ -252,7 +242,6 @@ impl Driver {
                 Output::Restore { index, state } => self.applier.send(applier::Ask::Restore { index, state }),
                 Output::Commit { index, term: _, entry } => self.applier.send(applier::Ask::Commit { index, entry }),
                 Output::Role { leader, term, i_lead } => {
-                    memory.led |= leader.is_some();
                     if let Some(other) = leader.filter(|leader| *leader != self.me) {
                         (memory.other, memory.silent_ticks) = (Some(other), 0);
                     }

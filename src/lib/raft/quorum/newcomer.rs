@@ -28,7 +28,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Whether this node would found a cluster by campaigning now.
-    pub fn would_found(&self) -> bool {
+    pub(super) fn would_found(&self) -> bool {
         self.is_newcomer() && !self.founded
     }
 

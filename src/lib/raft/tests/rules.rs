@@ -26,12 +26,13 @@ fn a_sole_voter_leads_before_anything_else_happens() {
 #[test]
 fn a_new_cluster_elects_its_lowest_voter_at_once() {
     let mut world = World::new(3, 1);
-    let may: Vec<bool> = (1..=3).map(|node| world.quorum(node).may_campaign_at_once()).collect();
-    assert_eq!(may, [true, false, false]);
-    world.quorum(1).campaign();
-    world.step();
-    assert_eq!(world.leader(), Some(1));
-    assert!(!world.quorum(1).may_campaign_at_once());
+    let mut leader_with = |reached: &[i32]| {
+        (1..=3).for_each(|node| world.quorum(node).peers_reached(&reached.iter().copied().map(id).collect()));
+        world.step();
+        world.leader()
+    };
+    assert_eq!(leader_with(&[1, 2]), None, "the third may have a cluster");
+    assert_eq!(leader_with(&[1, 2, 3]), Some(1));
 }
 
 #[test]
