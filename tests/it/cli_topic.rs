@@ -7,6 +7,7 @@ use klog::wire::records::{BatchView, Compression};
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
+use crate::cluster_local::Place;
 use crate::support::Node;
 
 fn apply(node: &Node, file: &Path, text: &str, more: &[&str]) -> (Option<i32>, String, String) {
@@ -42,6 +43,21 @@ fn topics_become_what_a_file_says() {
     let pruned = "b\tunset retention.ms\t7\t-\tdone\nextra\tdelete\t-\t-\tdone\n";
     assert_eq!(apply(&node, &file, text, &["--prune", "-y"]), (Some(0), format!("{head}{pruned}"), String::new()));
     check(&node, &["topic", "list", "--no-headers"], "a\t3\t1\t0\t0 B\nb\t1\t1\t0\t0 B\n");
+}
+
+#[test]
+fn fewer_replicas_are_applied_only_after_asking() {
+    let place = Place::new();
+    place.cluster("up -d -n 2 --port auto").good();
+    let file = place.path("topics.yaml");
+    let apply = |replicas: u32, more: &[&str]| {
+        std::fs::write(&file, format!("topics: {{t: {{replicas: {replicas}}}}}\n")).unwrap();
+        place.klog(&[&["topic", "apply", "-f", file.to_str().unwrap()], more].concat())
+    };
+    apply(2, &[]).good();
+    apply(1, &[]).bad(1, &["Keep fewer replicas of t?"]);
+    assert!(apply(1, &["-y"]).good().stdout.contains("t\treplicas\t2\t1\t"));
+    assert!(apply(2, &[]).good().stdout.contains("t\treplicas\t1\t2\t"));
 }
 
 #[test]

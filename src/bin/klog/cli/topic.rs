@@ -181,7 +181,8 @@ const APPLY: Verb = Verb {
     about: "Make topics what a file says",
     more: "The file: topics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}. What it does not say is left as it is; only \
            what differs is done. With --prune, topics and settings that it does not name are taken away, after asking; no topic \
-           is deleted where something else has failed. It asks, too, before a shorter retention or another cleanup.policy takes records.",
+           is deleted where something else has failed. It asks, too, before a shorter retention or another cleanup.policy takes records, \
+           and before fewer replicas.",
     examples: &[("klog topic apply -f topics.yaml --dry-run", "the plan, checked by the brokers")],
     flags: &[
         one("file", "FILE", "The file, or - for stdin").short('f').live(Live::Files).required(),

@@ -232,7 +232,9 @@ fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
 fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let taken = steps.iter().filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. })).count();
     let shortened: BTreeSet<&str> = steps.iter().filter(|step| step.keeps_less()).map(Step::topic).collect();
-    if taken == 0 && shortened.is_empty() {
+    let thinned: Vec<&str> =
+        steps.iter().filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from)).map(Step::topic).collect();
+    if taken == 0 && shortened.is_empty() && thinned.is_empty() {
         return Ok(());
     }
     let yes = matches.get_flag("yes");
@@ -246,6 +248,7 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
     let questions = [
         (!deleted.is_empty()).then(|| format!("Delete {} with all records?", deleted.join(", "))),
         (!shortened.is_empty()).then(|| format!("Keep fewer records of {}, also of those that are there?", list_of(shortened))),
+        (!thinned.is_empty()).then(|| format!("Keep fewer replicas of {}?", list_of(thinned))),
         (0 < unset_count).then(|| format!("Take {unset_count} settings back?")),
     ];
     let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
