@@ -279,23 +279,24 @@ impl PatternFilter {
 impl AclFilter {
     /// Whether that rule is meant.
     pub fn fits(&self, acl: &Acl) -> bool {
-        let Rule { principal, host, operation, permission } = &acl.rule;
-        self.kind.is_none_or(|kind| kind == acl.kind)
-            && self.fits_name(acl)
-            && self.principal.as_ref().is_none_or(|wanted| wanted == principal)
+        self.kind.is_none_or(|kind| kind == acl.kind) && self.fits_name(acl.pattern, &acl.name) && self.fits_rule(&acl.rule)
+    }
+
+    pub(super) fn fits_rule(&self, Rule { principal, host, operation, permission }: &Rule) -> bool {
+        self.principal.as_ref().is_none_or(|wanted| wanted == principal)
             && self.host.as_ref().is_none_or(|wanted| wanted == host)
             && self.operation.is_none_or(|wanted| wanted == *operation)
             && self.permission.is_none_or(|wanted| wanted == *permission)
     }
 
-    fn fits_name(&self, acl: &Acl) -> bool {
-        let wanted = self.name.as_ref();
+    pub(super) fn fits_name(&self, pattern: PatternType, name: &str) -> bool {
+        let wanted = self.name.as_deref();
         match self.pattern {
-            PatternFilter::Any => wanted.is_none_or(|name| *name == acl.name),
-            PatternFilter::Exactly(pattern) => pattern == acl.pattern && wanted.is_none_or(|name| *name == acl.name),
-            PatternFilter::Match => wanted.is_none_or(|name| match acl.pattern {
-                PatternType::Literal => *name == acl.name || acl.name == ANY,
-                PatternType::Prefixed => name.starts_with(&acl.name),
+            PatternFilter::Any => wanted.is_none_or(|wanted| wanted == name),
+            PatternFilter::Exactly(exactly) => exactly == pattern && wanted.is_none_or(|wanted| wanted == name),
+            PatternFilter::Match => wanted.is_none_or(|wanted| match pattern {
+                PatternType::Literal => wanted == name || name == ANY,
+                PatternType::Prefixed => wanted.starts_with(name),
             }),
         }
     }

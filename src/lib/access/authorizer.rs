@@ -4,8 +4,9 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Bound;
+use std::sync::LazyLock;
 
-use super::acl::{ANY, Acl, AclFilter, AclOperation, PatternType, Permission, ResourceKind, Rule, USER_PREFIX};
+use super::acl::{ANY, Acl, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind, Rule, USER_PREFIX};
 
 /// All access rules of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,17 +57,21 @@ impl Acls {
 
     /// All of them, those about one thing one after the other.
     pub fn iter(&self) -> impl Iterator<Item = Acl> {
-        let both = [(PatternType::Literal, &self.literal), (PatternType::Prefixed, &self.prefixed)];
-        let named = both.into_iter().flat_map(|(pattern, kinds)| kinds.iter().map(move |(kind, named)| (pattern, *kind, named)));
-        let each = named.flat_map(|(pattern, kind, named)| named.iter().map(move |(name, rules)| (pattern, kind, name, rules)));
-        each.flat_map(|(pattern, kind, name, rules)| {
-            rules.iter().map(move |rule| Acl { kind, name: name.clone(), pattern, rule: rule.clone() })
-        })
+        static ALL: LazyLock<AclFilter> = LazyLock::new(AclFilter::default);
+        self.find(&ALL)
     }
 
-    /// Those that a filter means.
+    /// Those that a filter means, in the same order. Its name and its principal are looked up, not searched for.
     pub fn find(&self, filter: &AclFilter) -> impl Iterator<Item = Acl> {
-        self.iter().filter(|acl| filter.fits(acl))
+        let both = [(PatternType::Literal, &self.literal), (PatternType::Prefixed, &self.prefixed)];
+        let kinds = both.into_iter().flat_map(|(pattern, kinds)| kinds.iter().map(move |(kind, named)| (pattern, *kind, named)));
+        let only = filter.name.as_deref().filter(|_| filter.pattern != PatternFilter::Match).map_or(Bound::Unbounded, Bound::Included);
+        kinds.filter(|(_, kind, _)| filter.kind.is_none_or(|wanted| wanted == *kind)).flat_map(move |(pattern, kind, named)| {
+            named.range::<str, _>((only, only)).filter(move |(name, _)| filter.fits_name(pattern, name)).flat_map(move |(name, rules)| {
+                let rules = of_principal(rules, filter.principal.clone()).filter(|rule| filter.fits_rule(rule));
+                rules.map(move |rule| Acl { kind, name: name.clone(), pattern, rule: rule.clone() })
+            })
+        })
     }
 
     /// The rules about something: those of its name, those of everything, and those of each beginning of its name.
@@ -81,16 +86,16 @@ impl Acls {
 
 /// Those of some rules that name a user, or everybody. Where each of many users has a rule about all topics, the others are most of them.
 fn naming<'a>(rules: &'a BTreeSet<Rule>, user: &'a str) -> impl Iterator<Item = &'a Rule> {
-    [user, ANY].into_iter().flat_map(|user| {
-        // The least of all rules that this principal can have.
-        let first = Rule {
-            principal: [USER_PREFIX, user].concat(),
-            host: String::new(),
-            operation: AclOperation::All,
-            permission: Permission::Deny,
-        };
-        rules.range(&first..).take_while(move |rule| rule.principal == first.principal)
-    })
+    [user, ANY].into_iter().flat_map(|user| of_principal(rules, Some([USER_PREFIX, user].concat())))
+}
+
+/// Those of some rules that have this principal; all without one.
+fn of_principal(rules: &BTreeSet<Rule>, principal: Option<String>) -> impl Iterator<Item = &Rule> {
+    // The least of all rules that it can have.
+    let first =
+        principal.map(|principal| Rule { principal, host: String::new(), operation: AclOperation::All, permission: Permission::Deny });
+    let from = rules.range::<Rule, _>((first.as_ref().map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded));
+    from.take_while(move |rule| first.as_ref().is_none_or(|first| rule.principal == first.principal))
 }
 
 /// What stands under each beginning of a name, the longest first. From a neighbour that is none it goes on at what both have in common:
@@ -223,6 +228,21 @@ mod tests {
         acls.insert(&Acl::of_words("deny * * write topic *"));
         let rules = acls.about(ResourceKind::Topic, "t").next().expect("there are some");
         assert_eq!(naming(rules, "u7").map(|rule| rule.principal.as_str()).collect::<Vec<_>>(), ["User:u7", "User:*"]);
+    }
+
+    /// `klog acl delete` sends a filter for each rule, and the controller does nothing else meanwhile.
+    #[test]
+    fn a_filter_that_names_one_rule_does_not_go_through_all() {
+        let of_number = |number| [format!("allow alice * read topic t{number}"), format!("allow u{number} * read topic *")];
+        let all: Vec<Acl> = (0..10_000).flat_map(of_number).map(|words| Acl::of_words(&words)).collect();
+        let mut acls = Acls::default();
+        all.iter().for_each(|acl| acls.insert(acl));
+        let began = std::time::Instant::now();
+        for acl in all {
+            let filter = AclFilter { name: Some(acl.name.clone()), principal: Some(acl.rule.principal.clone()), ..AclFilter::default() };
+            assert_eq!(acls.find(&filter).collect::<Vec<_>>(), [acl]);
+            assert!(began.elapsed().as_secs() < 10, "it takes a fraction of a second");
+        }
     }
 
     #[test]
