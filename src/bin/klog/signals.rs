@@ -92,7 +92,7 @@ impl Stop {
 
 /// To end well may take minutes where a broker is silent.
 fn tell_lingering(talk: Talk) {
-    std::thread::sleep(LINGERS_AFTER);
+    std::thread::park_timeout(LINGERS_AFTER);
     talk.note("what was begun is still being finished; a second signal ends at once, without that");
 }
 

@@ -1,4 +1,4 @@
-//! What people type who come from kcat, and clap would take for something else or for nothing. Must never know what a verb does.
+//! What people type, most of them coming from kcat, and clap would take for something else or for nothing. Must never know what a verb does.
 
 use std::ffi::OsString;
 
@@ -17,29 +17,42 @@ const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
     let (mut verb, mut words) = (root, words.into_iter().peekable());
     let mut spelled = Vec::from_iter(words.next());
+    // Of a flag for every verb clap keeps only the values behind the last verb that has any, so these are said again behind each.
+    let mut properties = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
         let text = word.to_str().unwrap_or_default();
         let with_values = || verb.get_arguments().chain(root.get_arguments()).filter(|flag| flag.get_action().takes_values());
         let (before, attached) = text.split_once('=').map_or((text, None), |(before, value)| (before, Some(value)));
         let name = attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
         let mut has_value_next = false;
+        let mut note_property = |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
+            let value = attached.map(OsString::from).or_else(|| next.cloned()).filter(|_| flag.get_id() == "property");
+            properties.extend(value.into_iter().flat_map(|value| ["-X".into(), value]));
+        };
         if name.is_some() && is_needless(verb, before)? {
             spelled.extend(attached.map(OsString::from).or_else(|| words.next()));
             continue;
-        } else if let Some(long) = text.strip_prefix("--") {
-            has_value_next = with_values().any(|flag| flag.get_long() == Some(long) && !flag.is_require_equals_set());
+        } else if let Some(long) = before.strip_prefix("--") {
+            if let Some(flag) = with_values().find(|flag| flag.get_long() == Some(long)) {
+                has_value_next = attached.is_none() && !flag.is_require_equals_set();
+                note_property(flag, attached, words.peek());
+            }
         } else if let Some(letters) = text.strip_prefix('-') {
             let takes_rest = |(at, letter)| Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, at));
             if let Some((flag, letter, at)) = letters.char_indices().find_map(takes_rest) {
                 let value = &letters[at + letter.len_utf8()..];
                 has_value_next = value.is_empty();
+                note_property(flag, (!has_value_next).then(|| value.strip_prefix('=').unwrap_or(value)), words.peek());
                 if DELIMITERS.contains(&flag.get_id().as_str()) && is_equals_sign(letter, value)? {
                     spelled.push(format!("{text}=").into());
                     continue;
                 }
             }
-        } else {
-            verb = verb.find_subcommand(text).unwrap_or(verb);
+        } else if let Some(inner) = verb.find_subcommand(text) {
+            verb = inner;
+            spelled.push(word);
+            spelled.extend(properties.iter().cloned());
+            continue;
         }
         spelled.push(word);
         spelled.extend(words.next_if(|_| has_value_next));
