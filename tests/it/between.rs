@@ -22,8 +22,8 @@ type Events = Mutex<Vec<(ApiKey, Event)>>;
 /// What is said in the node's place: a whole answer without its length, to a request with that header.
 type Said = Box<dyn Fn(&RequestHeader) -> Vec<u8> + Send>;
 
-/// For which kinds of request.
-type Sayings = Mutex<Vec<(ApiKey, Said)>>;
+/// For which kinds of request, and how many more times.
+type Sayings = Mutex<Vec<(ApiKey, usize, Said)>>;
 
 /// See the file's head.
 pub struct Watched {
@@ -69,12 +69,17 @@ impl Watched {
 
     /// The node does what the next request of this kind asks, and the connection ends without the answer.
     pub fn loses_answer(&self, api: ApiKey) {
+        self.does_then(api, Vec::clear);
+    }
+
+    /// The node does what the next request of this kind asks, its answer goes nowhere, and the request is on its way still.
+    pub fn does_then(&self, api: ApiKey, then: fn(&mut Vec<u8>)) {
         let to = self.node.address().to_owned();
         self.before(api, move |request, _| {
             let mut far = TcpStream::connect(to).unwrap();
             far.write_all(&framed(request)).unwrap();
             far.read_exact(&mut [0; 4]).unwrap();
-            request.clear();
+            then(request);
         });
     }
 
@@ -94,13 +99,21 @@ impl Watched {
     where
         R::Response: Send + 'static,
     {
+        self.answers_next::<R>(usize::MAX, response);
+    }
+
+    /// The same for so many of them.
+    pub fn answers_next<R: Request>(&self, count: usize, response: R::Response)
+    where
+        R::Response: Send + 'static,
+    {
         let answer = move |header: &RequestHeader| {
             let mut out = Writer::default();
             write_response_header(R::KEY, header.version, header.correlation_id, &mut out);
             response.put(R::KEY.version(header.version), &mut out);
             out.bytes
         };
-        self.said.lock().unwrap().push((R::KEY, Box::new(answer)));
+        self.said.lock().unwrap().push((R::KEY, count, Box::new(answer)));
     }
 
     /// While the way is cut, each request ends its connection.
@@ -135,8 +148,13 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, said: &Say
             return Ok(());
         }
         let header = || RequestHeader::read(&mut Reader::new(request.clone().into())).unwrap();
-        let answer =
-            said.lock().unwrap().iter().find(|(api, _)| request.starts_with(&api.number().to_be_bytes())).map(|(_, say)| say(&header()));
+        let mut said = said.lock().unwrap();
+        let saying = said.iter_mut().find(|(api, count, _)| 0 < *count && request.starts_with(&api.number().to_be_bytes()));
+        let answer = saying.map(|(_, count, say)| {
+            *count -= 1;
+            say(&header())
+        });
+        drop(said);
         match answer {
             Some(answer) => near.write_all(&framed(&answer))?,
             None => far.write_all(&framed(&request))?,

@@ -374,7 +374,7 @@ fn a_reader_that_goes_away_hides_no_failed_commit() {
     node.kill();
     following.leave();
     let (code, _, stderr) = following.ended();
-    assert!(code == Some(1) && stderr.contains("is not committed, and will come again"), "{code:?} {stderr}");
+    assert!(code == Some(1) && stderr.contains("is not known to be committed, and may come again"), "{code:?} {stderr}");
 }
 
 /// Apache Kafka holds the first members of a group back for three seconds.

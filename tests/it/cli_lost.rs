@@ -3,7 +3,13 @@
 use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
+use klog::wire::api::k03_metadata::MetadataRequest;
+use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic};
+use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult};
+use klog::wire::api::k44_incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource};
+use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
+use klog::wire::error::ErrorCode;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -33,6 +39,54 @@ fn what_the_first_try_did_is_no_failure_of_the_second() {
         let ended = through(&watched, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(says), "{words}: {ended:?}");
     }
+}
+
+/// A controller that loses its office may have had the change committed.
+#[test]
+fn a_controller_that_moves_amid_a_change_fails_nothing() {
+    let (watched, error_code) = (Watched::start(), ErrorCode::NotController.code());
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    let responses = vec![ResponseResource { error_code, ..Default::default() }];
+    watched.answers_next::<IncrementalAlterConfigsRequest>(1, IncrementalAlterConfigsResponse { responses, ..Default::default() });
+    let set = through(&watched, "topic config set t retention.ms=9000000000", b"");
+    watched.does_then(ApiKey::DeleteTopics, |_| ());
+    let responses = vec![ResponseTopic { error_code, ..Default::default() }];
+    watched.answers_next::<DeleteTopicsRequest>(1, DeleteTopicsResponse { responses, ..Default::default() });
+    let deleted = through(&watched, "topic delete t -y", b"");
+    assert_eq!((set.0, deleted.0), (Some(0), Some(0)), "{set:?} {deleted:?}");
+}
+
+#[test]
+fn a_topic_whose_settings_are_not_told_is_not_called_healthy() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    let results = vec![ResponseResult { error_code: ErrorCode::TopicAuthorizationFailed.code(), ..Default::default() }];
+    watched.answers::<DescribeConfigsRequest>(DescribeConfigsResponse { results, ..Default::default() });
+    for (words, code, is_told) in [("t --health under-min-isr", 1, true), ("t", 0, true), ("t --health offline", 0, false)] {
+        let ended = through(&watched, &format!("topic describe {words}"), b"");
+        assert_eq!((ended.0, ended.1.contains("settings are not known")), (Some(code), is_told), "{words}: {ended:?}");
+    }
+}
+
+#[test]
+fn a_member_that_is_put_out_before_it_has_begun_is_not_at_the_end() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    watched.before(ApiKey::ConsumerGroupHeartbeat, |_, _| ());
+    watched.changes(|request: &mut ConsumerGroupHeartbeatRequest| request.member_epoch += 5);
+    let read = ok(&watched.node, &["consume", "t", "-g", "g", "-e", "--protocol", "consumer"], b"");
+    assert!(read.starts_with(b"x\n") && watched.is_over(), "{read:?}");
+}
+
+#[test]
+fn a_topic_is_shared_out_though_one_broker_does_not_know_it_yet() {
+    let watched = Watched::start();
+    ["a", "b"].iter().for_each(|topic| _ = ok(&watched.node, &["produce", topic], b"x\n"));
+    watched.before(ApiKey::JoinGroup, |_, _| ());
+    watched.before(ApiKey::JoinGroup, |_, _| ());
+    watched.changes(|request: &mut MetadataRequest| request.topics.iter_mut().for_each(|topics| topics.truncate(1)));
+    check(&watched.node, &["consume", "a", "b", "-g", "g", "-e"], "x\nx\n");
+    assert!(watched.is_over());
 }
 
 #[test]

@@ -191,13 +191,10 @@ impl Admin {
             }],
             validate_only,
         };
-        let response = self
-            .client
-            .retry("IncrementalAlterConfigs", async || match resource.home() {
-                Some(broker) => self.client.call(broker, &request).await,
-                None => self.client.call_controller(&request).await,
-            })
-            .await?;
+        let response = match resource.home() {
+            Some(broker) => self.client.retry("IncrementalAlterConfigs", || self.client.call(broker, &request)).await?,
+            None => self.to_controller(&request, |r| r.responses.iter().any(|answer| super::is_moved(answer.error_code))).await?,
+        };
         match response.responses.into_iter().next() {
             None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
             Some(answer) => ClientError::check(|| subject(resource), answer.error_code, answer.error_message),

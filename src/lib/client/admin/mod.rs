@@ -78,7 +78,7 @@ impl Admin {
         Ok(self.to_controller_unsure(request, moved).await?.0)
     }
 
-    /// The same, and whether the answer to an earlier try got lost: that one may have done what this one is refused for.
+    /// The same, and whether an earlier try had no final answer: that one may have done what this one is refused for.
     async fn to_controller_unsure<R: Request>(
         &self,
         request: &R,
@@ -95,6 +95,8 @@ impl Admin {
                 }
                 let response = called?;
                 if moved(&response) {
+                    // One that lost its office amid the change may have had it committed.
+                    unsure.store(true, Ordering::Relaxed);
                     self.client.ask_metadata(super::Topics::None, false).await?;
                     return Err(ClientError::broker(R::KEY.name(), ErrorCode::NotController, None));
                 }

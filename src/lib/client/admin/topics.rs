@@ -48,7 +48,7 @@ impl Admin {
         for topic in
             response.topics.iter_mut().filter(|topic| unsure && !validate_only && topic.error_code == ErrorCode::TopicAlreadyExists.code())
         {
-            topic.error_message = Some("it exists, and may have been made just now: the answer to the first try got lost".to_owned());
+            topic.error_message = Some("it exists, and may have been made just now: the first try got no final answer".to_owned());
         }
         let mut answers: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect();
         let each = topics.iter().map(|topic| (topic.name.clone(), created(&topic.name, answers.remove(&topic.name))));

@@ -63,6 +63,8 @@ pub(super) async fn back_off(client: &Client, board: &Board, group: &str, error:
 
 /// After so many heartbeats without a rebalance nobody gives anything up for us.
 const QUIET_HEARTBEATS: u32 = 2;
+/// How often more it is asked for a topic that was known and is missing, before that is believed.
+const MISSED_LOOKS_MAX: u32 = 5;
 
 /// See the file's head.
 pub(super) struct Group {
@@ -356,7 +358,17 @@ impl Group {
     /// How many partitions topics have. One that is not there has none, so that it is missed when it comes.
     async fn partition_counts(&self, topics: &BTreeSet<TopicName>) -> Result<BTreeMap<TopicName, usize>, ClientError> {
         let names: Vec<TopicName> = topics.iter().cloned().collect();
-        let cluster = self.client.metadata(Topics::Named(&names)).await?;
+        let known: Vec<&TopicName> = names.iter().filter(|name| self.client.cluster().topics.contains_key(*name)).collect();
+        let mut cluster = self.client.metadata(Topics::Named(&names)).await?;
+        // A broker that lags says of a young topic what all say of a deleted one, and nobody would read it until the next look.
+        for _ in 0..MISSED_LOOKS_MAX {
+            if known.iter().all(|name| cluster.topics.contains_key(*name)) {
+                break;
+            }
+            self.client.ask_others();
+            tokio::time::sleep(self.client.config().retry_backoff).await;
+            cluster = self.client.metadata(Topics::Named(&names)).await?;
+        }
         let count = |name: &TopicName| cluster.topics.get(name).map_or(0, |topic| topic.partitions.len());
         Ok(topics.iter().map(|name| (name.clone(), count(name))).collect())
     }

@@ -163,7 +163,7 @@ impl Plan {
         inside(self.unplaced.remove(tp)?, start, end.max(start))
     }
 
-    /// A partition that came later is read, too.
+    /// A partition is not done, such as one that came later.
     pub fn add(&mut self, tp: TopicPartition) {
         self.open.insert(tp);
     }

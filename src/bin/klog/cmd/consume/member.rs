@@ -56,8 +56,9 @@ impl Reading<'_> {
                 }
                 None => plan.position(tp),
             };
-            // The group may have taken it away again; the next event says so.
+            // The group may have taken it away again. The next event says so, and until then it is not done.
             if self.consumer.seek(tp, position).is_err() {
+                plan.add(tp.clone());
                 continue;
             }
             if plan.assigned(tp, position) {
@@ -111,7 +112,8 @@ impl Reading<'_> {
         let positions = self.positions();
         while let Some(error) = self.commits.settle(&self.consumer, positions.clone()).await? {
             if until < Instant::now() {
-                let failure = exit::of_client(&error, format!("what was printed last is not committed, and will come again: {error}"));
+                let failure =
+                    exit::of_client(&error, format!("what was printed last is not known to be committed, and may come again: {error}"));
                 return Err(Failure { code: "not_committed", ..failure }.into());
             }
             tokio::time::sleep(POLL).await;

@@ -8,11 +8,13 @@ use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
 use super::{SHOWN_WITHIN, find, text, texts};
+use crate::exit;
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;
 
 type Offsets = BTreeMap<TopicPartition, Option<i64>>;
+type ByTopic<T> = BTreeMap<String, T>;
 
 /// Shows topics. A partition without a leader has no offsets and spoils nothing else.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -21,7 +23,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // What brokers keep for themselves may be sick, too, and whoever gives a pattern means all that it fits.
     let internal = health.is_some() || !texts(matches, "topic").is_empty();
     let (topics, missing) = find(&session, matches, internal)?;
-    let configs = configs(&session, &topics)?;
+    let (configs, untold) = configs(&session, &topics)?;
     let partitions: Vec<(&TopicInfo, &PartitionInfo)> =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition))).collect();
     let tps: Vec<TopicPartition> = partitions.iter().map(|(topic, partition)| tp(topic, partition)).collect();
@@ -80,6 +82,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for missing in missing {
         report.fail(json!({ "name": missing.name }), missing.failure);
     }
+    for (name, error) in untold {
+        let failure = exit::of_client(&error, format!("{error}: its settings are not known"));
+        match health {
+            Some("under-min-isr") => report.fail(json!({ "name": name }), failure),
+            Some(_) => (),
+            None => talk.warn(failure.message),
+        }
+    }
     let outcome = report.finish();
     if !talk.json && health.is_none() {
         show_configs(&topics, &configs, talk)?;
@@ -98,11 +108,17 @@ async fn offsets(session: &Session, tps: &[TopicPartition], spec: OffsetSpec, is
     Ok(each.into_iter().map(|(tp, listed)| (tp, listed.ok().and_then(offset))).collect())
 }
 
-/// The settings of each topic that may be asked for them.
-fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
+/// The settings of each topic, and why those of others are not told.
+fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<(ByTopic<Vec<ConfigEntry>>, ByTopic<ClientError>)> {
     let resources: Vec<ConfigResource> = topics.iter().map(|topic| ConfigResource::topic(topic.name.as_str())).collect();
-    let each = session.wait(session.client.admin().describe_configs(&resources, false))?;
-    Ok(each.into_iter().filter_map(|(resource, entries)| Some((resource.name, entries.ok()?))).collect())
+    let (mut told, mut untold) = (ByTopic::new(), ByTopic::new());
+    for (resource, entries) in session.wait(session.client.admin().describe_configs(&resources, false))? {
+        match entries {
+            Ok(entries) => _ = told.insert(resource.name, entries),
+            Err(error) => _ = untold.insert(resource.name, error),
+        }
+    }
+    Ok((told, untold))
 }
 
 fn is_sick(health: &str, partition: &PartitionInfo, configs: Option<&Vec<ConfigEntry>>) -> bool {
@@ -119,7 +135,7 @@ fn is_sick(health: &str, partition: &PartitionInfo, configs: Option<&Vec<ConfigE
     }
 }
 
-fn show_configs(topics: &[TopicInfo], configs: &BTreeMap<String, Vec<ConfigEntry>>, talk: Talk) -> anyhow::Result<()> {
+fn show_configs(topics: &[TopicInfo], configs: &ByTopic<Vec<ConfigEntry>>, talk: Talk) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for topic in topics {
         let entries = configs.get(topic.name.as_str()).into_iter().flatten();
