@@ -188,13 +188,16 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
 }
 
 /// Where the log goes on behind the damage at `position`. A record's value may hold whole batches. The length in the damaged batch's header does
-/// not tell them from the log, for no checksum is over it: its records have to lead there, too. Where those are lost or packed, a whole batch counts.
+/// not tell them from the log by itself, for no checksum is over it: it has to lead to the next offset, or the batch's records have to lead to them.
 fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
-    let is_plain = |header: &BatchHeader| header.attributes.compression() == Ok(Compression::None);
-    let Some(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?).ok().filter(is_plain) else { return Ok(Some(first)) };
+    let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?) else { return Ok(Some(first)) };
     let said_end = position + damaged.total_len() as u64;
-    if said_end <= first {
+    let follows = |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
+    if first < said_end && said_end < bytes.file_len && batch_at(bytes, said_end, last_offset)?.is_ok_and(|next| follows(next.header())) {
+        return Ok(Some(said_end));
+    }
+    if said_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
         return Ok(Some(first));
     }
     let before = bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
@@ -204,7 +207,7 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     let mut found = Some(first);
     while let Some(place) = found.filter(|place| *place < said_end) {
         let next = BatchHeader::read(bytes.at(place, HEADER_BYTES)?).map_err(io::Error::other)?;
-        if damaged.last_offset().checked_add(1) == Some(next.base_offset) {
+        if follows(&next) {
             break;
         }
         found = first_batch_from(bytes, place + next.total_len() as u64, last_offset)?;
@@ -348,6 +351,12 @@ mod tests {
         check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
         check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
         check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+        // Its records lead nowhere, or seem packed; its length leads to the next offset.
+        for at in [HEADER_BYTES, 22] {
+            let mut damaged = outer.clone();
+            damaged[at] ^= 1;
+            check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+        }
     }
 
     #[test]
