@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use assert_cmd::assert::OutputAssertExt;
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
@@ -77,6 +77,11 @@ impl Waiting {
         assert_eq!(line, "ready\n");
         assert_eq!(nodes_of(temporary.path()).len(), 1);
         Waiting { child, output, temporary }
+    }
+
+    /// The command lines of those among its processes that are `cat`.
+    fn cats(&self) -> Vec<String> {
+        started_by(self.temporary.path()).into_iter().filter(|words| words.starts_with("cat")).collect()
     }
 
     /// Waits for the end and gives the exit code and what was said.
@@ -149,12 +154,26 @@ fn a_signal_also_ends_what_the_command_has_started() {
     let script = "exec 3<&0; (cat <&3 &); (trap '' TERM; exec cat <&3) & setsid sh -c 'echo ready; exec cat -u' <&3; :";
     let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", script]);
     let mut run = Waiting::of(command, temporary);
-    let cats = |run: &Waiting| started_by(run.temporary.path()).into_iter().filter(|words| words.starts_with("cat")).collect::<Vec<_>>();
-    until("all have started", LONG, || (cats(&run).len() == 3).then_some(()));
+    until("all have started", LONG, || (run.cats().len() == 3).then_some(()));
     kill(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
     until("the run has ended", LONG, || run.child.try_wait().unwrap());
-    assert_eq!(cats(&run), ["cat\0-u\0"]);
+    assert_eq!(run.cats(), ["cat\0-u\0"]);
     assert_eq!(run.end().0, Some(128 + Signal::SIGTERM as i32));
+}
+
+/// As `timeout` and CI runners send it. To many programs a second one means "at once".
+#[test]
+fn who_has_had_the_signal_with_us_does_not_get_another_and_nohup_holds() {
+    let inner = "trap 'echo term >&2' TERM; echo ready; cat; timeout 0.1 cat";
+    let script = format!("exec 3<&0; (trap '' HUP TERM; exec cat -u <&3 >/dev/null 2>&1) & sh -c \"{inner}\"; :");
+    let (mut command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", &script]);
+    command.process_group(0);
+    let mut run = Waiting::of(command, temporary);
+    until("all have started", LONG, || (run.cats().len() == 2).then_some(()));
+    killpg(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    until("the run has ended", LONG, || run.child.try_wait().unwrap());
+    assert_eq!(run.cats(), ["cat\0-u\0"]);
+    assert_eq!(run.end().1.lines().filter(|line| *line == "term").count(), 1);
 }
 
 #[test]

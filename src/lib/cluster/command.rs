@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::home::{Home, VARIABLE};
 use super::process::{self, Process};
-use super::signals::{End, Ends};
+use super::signals::{End, Ends, ignores_hangup};
 use super::watch::{Change, Watch};
 use super::{ClusterState, Died, start};
 use crate::os::end_with_us;
@@ -38,8 +38,8 @@ pub struct Ended {
 
 /// Runs `words` with the cluster's brokers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, its state's folder in `KLOG_CLUSTER`, and a link to
 /// `program` first in `PATH`, so that `klog` is this klog and `klog cluster kill 1` means this cluster. `died` hears soon of a node that ends
-/// meanwhile. The signals of `ends` end the command, not us; what ^C at a terminal means is up to the command alone. After a signal, what the
-/// command has started ends with it.
+/// meanwhile. The signals of `ends` end the command, not us; what ^C at a terminal means is up to the command alone. Where it fails
+/// after a signal, what it has started ends with it.
 pub async fn run(
     home: &Home,
     state: &ClusterState,
@@ -94,25 +94,32 @@ pub async fn run(
             }
         }
     };
-    if signal_came.load(Ordering::SeqCst) {
+    // One that ends well has dealt with the signal, and with what it has started.
+    if signal_came.load(Ordering::SeqCst) && !status.success() {
         end_orphans(home).await;
     }
     Ok(Ended { code: code_of(status), ..ended })
 }
 
-/// A shell that is told to end tells nobody, and its clients would wait for good for a cluster that is gone. Who has left our session, as daemons
-/// and nodes do, is meant to stay.
+/// A shell that is told to end tells nobody, and its clients would wait for good for a cluster that is gone. Daemons and nodes, which have left
+/// our session, are meant to stay, and so is what the command has put under `nohup`.
 async fn end_orphans(home: &Home) {
-    let ours = getsid(None);
+    let stays = |pid: Pid| getsid(Some(pid)) != getsid(None) || ignores_hangup(pid) && !ignores_hangup(Pid::this());
     let started = process::started_with(VARIABLE, home.folder());
-    let orphans: Vec<Process> = started.filter(|pid| getsid(Some(Pid::from_raw(*pid))) == ours).filter_map(Process::of).collect();
+    let orphans: Vec<Process> = started.filter(|pid| !stays(Pid::from_raw(*pid))).filter_map(Process::of).collect();
+    // They may have had the signal too, and be cleaning up.
+    wait_for_all(&orphans).await;
     // One that is gone already is what was wanted.
     orphans.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
-    let deadline = Instant::now() + PATIENCE;
-    for orphan in &orphans {
-        orphan.gone(deadline.saturating_duration_since(Instant::now())).await;
-    }
+    wait_for_all(&orphans).await;
     start::kill(&orphans);
+}
+
+async fn wait_for_all(processes: &[Process]) {
+    let deadline = Instant::now() + PATIENCE;
+    for process in processes {
+        process.gone(deadline.saturating_duration_since(Instant::now())).await;
+    }
 }
 
 /// Ends the command: by what it got already or gets now, after a while by SIGTERM, then by SIGKILL.

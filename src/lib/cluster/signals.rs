@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use nix::unistd::Pid;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Bit of SIGHUP in the kernel's masks of signals.
@@ -49,7 +50,7 @@ impl End {
 impl Ends {
     /// Takes the signals over. Needs a runtime around it.
     pub fn new() -> io::Result<Ends> {
-        let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
+        let hangup = if ignores_hangup(Pid::this()) { None } else { Some(signal(SignalKind::hangup())?) };
         Ok(Ends { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())?, hangup, last: None })
     }
 
@@ -93,8 +94,9 @@ impl Ends {
     }
 }
 
-fn ignores_hangup() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+/// Whether a process is to outlive its terminal, as under `nohup`.
+pub(super) fn ignores_hangup(process: Pid) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & HANGUP_BIT != 0)
 }

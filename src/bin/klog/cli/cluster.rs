@@ -83,8 +83,8 @@ const RUN: Verb = Verb {
            The command finds the brokers in KLOG_BROKERS and BOOTSTRAP_SERVERS, and klog itself first in its PATH; \
            klog cluster kill and the like act on this cluster, by KLOG_CLUSTER. \
            Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing of the cluster stays behind, \
-           however it ends. ^C is the command's to deal with; when it has ended after a signal, what it has started is ended too, \
-           except daemons.",
+           however it ends. ^C is the command's to deal with; where a signal has ended it, what it has started is ended too, \
+           except daemons and what runs under nohup.",
     examples: &[
         ("klog cluster run -- ./my-tests.sh", "tests with brokers of their own"),
         ("klog cluster run -n 1 --set num.partitions=6 -- sh", "a shell with a broker"),
