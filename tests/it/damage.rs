@@ -286,13 +286,6 @@ fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, 
     place
 }
 
-fn nobody_leads_until_another_is_elected(place: &Place) {
-    let up = place.cluster("up -d").good();
-    assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
-    place.cluster("elect --unclean -y").good();
-    assert_eq!(words(place, "consume t -e").good().stdout, "a\nb\n");
-}
-
 #[test]
 fn a_replica_that_has_lost_records_takes_none_from_the_others() {
     let place = after_accident_of_last_leader(2, |folder, _| fs::remove_dir_all(folder.join("t-0")).unwrap());
@@ -301,15 +294,34 @@ fn a_replica_that_has_lost_records_takes_none_from_the_others() {
     assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0, and went to 2 before"));
 }
 
-/// No note tells of a partition that is young. The node may have nothing else, or older ones.
+/// Leaves a node's folder as a power cut does that comes before `t-0` or any note of it is on the disk.
+fn cut_power_early(folder: &Path) {
+    fs::remove_dir_all(folder.join("t-0")).unwrap();
+    let notes = ["klog-boot", ".kafka_cleanshutdown", "replication-offset-checkpoint", "recovery-point-offset-checkpoint"];
+    notes.iter().for_each(|name| fs::remove_file(folder.join(name)).unwrap());
+}
+
 #[test]
 fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
-    let place = after_accident_of_last_leader(1, |folder, _| {
-        fs::remove_dir_all(folder.join("t-0")).unwrap();
-        let notes = ["klog-boot", ".kafka_cleanshutdown", "replication-offset-checkpoint", "recovery-point-offset-checkpoint"];
-        notes.iter().for_each(|name| fs::remove_file(folder.join(name)).unwrap());
-    });
-    nobody_leads_until_another_is_elected(&place);
+    let place = after_accident_of_last_leader(1, |folder, _| cut_power_early(folder));
+    place.cluster("up -d").good();
+    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+}
+
+#[test]
+fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leader() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    words(&place, "topic create t -p 3 -r 3").good();
+    place.cluster("down").good();
+    for folder in (1..=3).map(|node| place.clusters().join(format!("dev/node-{node}"))) {
+        cut_power_early(&folder);
+        // Of the second partition the folder is left, and of the third its empty log.
+        fs::remove_dir_all(folder.join("t-1")).and_then(|()| fs::create_dir(folder.join("t-1"))).unwrap();
+    }
+    place.cluster("up -d").good();
+    until("all is whole", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
+    assert_eq!(words(&place, "topic describe --health offline --no-headers").good().stdout, "");
 }
 
 #[test]
@@ -321,7 +333,10 @@ fn an_old_copy_of_a_node_does_not_lead() {
             .unwrap();
         fs::remove_dir_all(folder).and_then(|()| fs::rename(copy, folder)).unwrap();
     });
-    nobody_leads_until_another_is_elected(&place);
+    let up = place.cluster("up -d").good();
+    assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
+    place.cluster("elect --unclean -y").good();
+    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
 }
 
 #[test]

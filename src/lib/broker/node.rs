@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::controller::ClusterImage;
 use crate::log::{DataFolder, FolderError};
-use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
+use crate::types::{BrokerId, Clock, SystemClock, TopicId, TopicPartition, Uuid, limits};
 
 use super::connection::request_memory::RequestMemory;
 use super::connection::tls::Tls;
@@ -16,7 +16,7 @@ use super::groups::GroupCoordinators;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
 use super::partition::Partition;
-use super::partitions::{Partitions, PartitionsError, Wanted};
+use super::partitions::{Lacking, Partitions, PartitionsError, Wanted};
 use super::peers::Peers;
 use super::producer_ids::ProducerIds;
 use super::quorum::{Parts, QuorumHandle};
@@ -135,11 +135,7 @@ impl Node {
     }
 
     /// Opens what an image gives to this node, as [`Partitions::open`] does. Blocks; to be called once, before [`Node::follow`].
-    pub(super) fn open_partitions(
-        &self,
-        image: &ClusterImage,
-        removed: &BTreeSet<TopicId>,
-    ) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
+    pub(super) fn open_partitions(&self, image: &ClusterImage, removed: &BTreeSet<TopicId>) -> Result<Lacking, PartitionsError> {
         self.quotas.follow(image.access());
         self.partitions.open(&self.wanted(image), removed)
     }

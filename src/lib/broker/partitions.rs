@@ -7,6 +7,8 @@ mod notes;
 mod tests;
 mod upkeep;
 
+pub use found::Lacking;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -236,19 +238,18 @@ impl Partitions {
         }
     }
 
-    /// Opens everything that the image gives to this node, and returns the partitions whose logs have lost committed records: the controller has to
-    /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds those again that were noted. Blocks; to be called once,
-    /// before [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
-    pub fn open(&self, wanted: &Wanted<'_>, removed: &BTreeSet<TopicId>) -> Result<Vec<(TopicId, PartitionIndex)>, PartitionsError> {
+    /// Opens everything that the image gives to this node, and returns the partitions whose logs lack committed records, or may: the controller has to
+    /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
+    /// [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
+    pub fn open(&self, wanted: &Wanted<'_>, removed: &BTreeSet<TopicId>) -> Result<Lacking, PartitionsError> {
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
         let sorted = self.sort_out(wanted, &noted, removed)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
-        let mut short = BTreeSet::from_iter(self.find_short(wanted.image, &noted, &sorted));
-        short.extend(self.find_taken_whole(wanted.image, &noted, &sorted));
+        let lacking = Lacking { short: self.find_short(wanted.image, &noted, &sorted), bare: self.find_bare(wanted.image, &noted) };
         self.folder.begin()?;
-        Ok(short.into_iter().collect())
+        Ok(lacking)
     }
 
     /// Makes the partitions what the image says. Blocks for as long as folders are made or renamed. Does what it can: after an error the

@@ -63,11 +63,12 @@ pub(super) fn register(
             }
             (partition.isr.contains(&id) || partition.elr.contains(&id)).then(|| Next::of(partition).losing(id))
         });
-    } else if let Logs::Short(short) = &registration.logs {
+    } else if let Logs::Short(lacking) | Logs::Bare(lacking) = &registration.logs {
         let electorate = Electorate::new(image, rules);
-        for (topic, index) in short.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index))) {
+        let change = if matches!(registration.logs, Logs::Short(_)) { emptied } else { bare };
+        for (topic, index) in lacking.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index))) {
             // Where nobody has more, it goes on with what it has.
-            let next = topic.partition(index).filter(|now| 1 < now.replicas.len()).and_then(|now| emptied(now, id));
+            let next = topic.partition(index).filter(|now| 1 < now.replicas.len()).and_then(|now| change(now, id));
             let settled = next.and_then(|next| next.settle(&electorate, electorate.rules_of(topic)));
             records.extend(settled.map(|partition| Record::Partition { topic: topic.id, index, partition }));
         }
@@ -79,6 +80,12 @@ pub(super) fn register(
 fn emptied(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
     let counts = partition.isr.contains(&id) || partition.elr.contains(&id) || partition.leader.is_none();
     (counts && partition.replicas.contains(&id)).then(|| Next::of(partition).forgetting(id))
+}
+
+/// What becomes of a partition of which a node holds nothing; nothing where it has a leader, or where that is all that was committed.
+fn bare(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
+    let is_unsure = partition.leader.is_none() && !partition.isr.contains(&id) && !partition.elr.contains(&id);
+    (is_unsure && partition.replicas.contains(&id)).then(|| Next::of(partition).giving_way(id))
 }
 
 /// Decides UnfenceBroker.

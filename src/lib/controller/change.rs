@@ -7,7 +7,7 @@
 //! | the first of the replicas that is in sync and active | |
 //! | who leads now, though it is shutting down | in sync and alive: nobody else can |
 //! | the first of the replicas that is in the ELR and active | it is the ISR alone then |
-//! | the last known leader | ISR and ELR are empty; it recovers |
+//! | the last known leader, or the first that is active of those to whom it gave way | ISR and ELR are empty; it recovers |
 //! | the first of the replicas that is active, and has lost nothing if there is such a one | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
@@ -170,6 +170,20 @@ impl<'a> Next<'a> {
         self.losing(id)
     }
 
+    /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: they may lead in
+    /// its place, unless all of them are known to have lost records too.
+    pub(super) fn giving_way(mut self, id: BrokerId) -> Next<'a> {
+        if self.to.last_known_elr.contains(&id) {
+            let others = self.to.replicas.iter().filter(|other| **other != id && !self.to.emptied.contains(other));
+            let others: Vec<BrokerId> = others.copied().collect();
+            if others.is_empty() {
+                return self;
+            }
+            self.to.last_known_elr = others;
+        }
+        self.forgetting(id)
+    }
+
     /// The node is none any more, and in the ISR only where it is the last.
     pub(super) fn parting(self, id: BrokerId) -> Next<'a> {
         Next { lost: Some(id), ..self.without(id) }
@@ -274,10 +288,8 @@ impl<'a> Next<'a> {
             to.leader = Some(leader);
             return;
         }
-        let last_known = match to.last_known_elr[..] {
-            [last] if to.isr.is_empty() && to.elr.is_empty() && electorate.active.contains(&last) => Some(last),
-            _ => None,
-        };
+        let is_known = |id: &BrokerId| to.last_known_elr.contains(id) && electorate.active.contains(id);
+        let last_known = first(&is_known).filter(|_| to.isr.is_empty() && to.elr.is_empty());
         let unharmed = || first(&|id| electorate.active.contains(id) && !to.emptied.contains(id));
         let anybody = || unharmed().or_else(|| first(&|id| electorate.active.contains(id))).filter(|_| self.unclean || rules.unclean);
         to.leader = last_known.or_else(anybody);

@@ -116,6 +116,8 @@ pub enum Logs {
     Gone,
     /// Said by a process that is registered and has opened them: these lack committed records, and it counts for them as if they were gone.
     Short(Vec<(TopicId, PartitionIndex)>),
+    /// Said by such a process too: these hold nothing, and a power cut may have taken what they had. Any other replica has no less.
+    Bare(Vec<(TopicId, PartitionIndex)>),
 }
 
 /// A process that wants to be a node.

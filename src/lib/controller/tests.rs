@@ -306,15 +306,16 @@ impl Bench {
         let broker = BrokerId::new(number(words[0])).expect("an id");
         let rack =
             named("rack=").or(words.get(1).copied().filter(|word| !word.contains('=') && !["alone", "clean", "empty"].contains(word)));
+        let first_of = |topic: Option<&str>| {
+            vec![(topic.and_then(|topic| self.image.topic(topic)).expect("a topic").id, PartitionIndex::new(0).expect("a number"))]
+        };
         Registration {
             broker,
             incarnation: Uuid::from_bytes([named("inc=").map_or(0, number); 16]),
             logs: match self.image.broker(broker) {
                 _ if words.contains(&"empty") => Logs::Gone,
-                _ if named("short=").is_some() => {
-                    let topic = named("short=").unwrap_or_default();
-                    Logs::Short(vec![(self.image.topic(topic).expect("a topic").id, PartitionIndex::new(0).expect("a number"))])
-                }
+                _ if named("short=").is_some() => Logs::Short(first_of(named("short="))),
+                _ if named("bare=").is_some() => Logs::Bare(first_of(named("bare="))),
                 _ if named("of=").is_some() => Logs::Whole(BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch")),
                 Some(now) if words.contains(&"clean") => Logs::Whole(now.epoch),
                 Some(_) | None => Logs::Unsure,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::config::TopicConfig;
 use crate::controller::{ClusterImage, Partition};
 use crate::log::{Checkpoint, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
-use crate::types::{PartitionIndex, TopicId, TopicPartition};
+use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
 
 use super::super::notices::Notice;
 use super::notes::Noted;
@@ -86,20 +86,30 @@ impl Partitions {
         short
     }
 
-    /// The replicas of which a power cut has left no folder, as it does with young ones, of which no note tells. They may have had committed records, and
-    /// whatever another replica has is more.
-    pub(super) fn find_taken_whole(&self, image: &ClusterImage, noted: &Noted, sorted: &Sorted) -> Vec<(TopicId, PartitionIndex)> {
-        let mut taken = Vec::new();
-        for topic in image.topics().filter(|_| noted.shutdown == Shutdown::PowerLost) {
-            for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                let tp = TopicPartition { topic: topic.name.clone(), partition: index };
-                if 1 < partition.replicas.len() && partition.replicas.contains(&self.me) && !sorted.here.contains(&tp) {
-                    taken.push((topic.id, index));
+    /// The replicas that hold nothing, where a power cut may be the reason: no note tells of young records. An ISR without
+    /// members shows one to a start that follows an interrupted one.
+    pub(super) fn find_bare(&self, image: &ClusterImage, noted: &Noted) -> Vec<(TopicId, PartitionIndex)> {
+        let (table, mut bare) = (self.table(), Vec::new());
+        for topic in image.topics() {
+            let Some(opened) = table.topic_by_id(topic.id) else { continue };
+            for (index, now) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
+                let is_unsure = 1 < now.replicas.len() && (noted.shutdown == Shutdown::PowerLost || now.isr.is_empty());
+                if is_unsure && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)) == Some(Offset::ZERO) {
+                    bare.push((topic.id, index));
                 }
             }
         }
-        taken
+        bare
     }
+}
+
+/// The logs of which the controller has to hear before the node may lead.
+#[derive(Debug)]
+pub struct Lacking {
+    /// See [`Logs::Short`](crate::controller::Logs::Short).
+    pub short: Vec<(TopicId, PartitionIndex)>,
+    /// See [`Logs::Bare`](crate::controller::Logs::Bare).
+    pub bare: Vec<(TopicId, PartitionIndex)>,
 }
 
 /// What [`Partitions::sort_out`] leaves.

@@ -267,7 +267,7 @@ fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
         let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
         let wanted = Wanted { image: &image, layers: Layers { node: &none, cluster: &none, fixed: &node }, clock: &SystemClock::default() };
         let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
-        assert_eq!(partitions.open(&wanted, &BTreeSet::new()).expect("opens"), [], "nothing is lost");
+        assert_eq!(partitions.open(&wanted, &BTreeSet::new()).expect("opens").short, [], "nothing is lost");
         assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync} {is_led}");
     }
 }

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::controller::{ClusterImage, Record, RecordError};
-use crate::types::{PartitionIndex, TopicId, Uuid, limits};
+use crate::types::{TopicId, Uuid, limits};
 
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
-use super::super::partitions::PartitionsError;
+use super::super::partitions::{Lacking, PartitionsError};
 use super::applied;
 use super::driver;
 use super::entry;
@@ -44,7 +44,7 @@ pub enum Ask {
     /// The state is wanted as a snapshot.
     Snapshot,
     /// The partitions are to be opened: until then only the image changes. The answer names those that have lost records.
-    Open(oneshot::Sender<Result<Vec<(TopicId, PartitionIndex)>, PartitionsError>>),
+    Open(oneshot::Sender<Result<Lacking, PartitionsError>>),
     /// The end.
     Stop,
 }

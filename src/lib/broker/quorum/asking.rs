@@ -298,6 +298,8 @@ fn address_to_wire(address: &(String, u16)) -> Address {
 
 /// Stands where the epoch of a node's logs would.
 const LOGS_GONE: i64 = -2;
+/// So does this, where the logs that are named are bare and not short.
+const LOGS_BARE: i64 = -3;
 
 fn register_to_wire(registration: &Registration) -> Register {
     Register {
@@ -307,12 +309,15 @@ fn register_to_wire(registration: &Registration) -> Register {
             Logs::Whole(epoch) => epoch.get(),
             Logs::Unsure | Logs::Short(_) => -1,
             Logs::Gone => LOGS_GONE,
+            Logs::Bare(_) => LOGS_BARE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
         short: match &registration.logs {
-            Logs::Short(short) => short.iter().map(|(topic, index)| ShortLog { topic: *topic, index: index.get() }).collect(),
+            Logs::Short(logs) | Logs::Bare(logs) => {
+                logs.iter().map(|(topic, index)| ShortLog { topic: *topic, index: index.get() }).collect()
+            }
             Logs::Whole(_) | Logs::Unsure | Logs::Gone => Vec::new(),
         },
     }
@@ -345,13 +350,13 @@ fn life_of(broker: i32, epoch: i64) -> Option<BrokerLife> {
 
 fn registration_of(register: Register) -> Option<Registration> {
     let address = |address: Option<Address>| address.map(|address| (address.host, address.port));
+    let named: Vec<_> = register.short.iter().map(|log| Some((log.topic, PartitionIndex::new(log.index)?))).collect::<Option<_>>()?;
     Some(Registration {
         broker: BrokerId::new(register.broker)?,
         incarnation: register.incarnation,
         logs: match register.clean_epoch {
-            _ if !register.short.is_empty() => {
-                Logs::Short(register.short.iter().map(|log| Some((log.topic, PartitionIndex::new(log.index)?))).collect::<Option<_>>()?)
-            }
+            LOGS_BARE => Logs::Bare(named),
+            _ if !named.is_empty() => Logs::Short(named),
             LOGS_GONE => Logs::Gone,
             epoch => BrokerEpoch::new(epoch).map_or(Logs::Unsure, Logs::Whole),
         },

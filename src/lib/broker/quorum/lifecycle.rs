@@ -18,6 +18,7 @@ use super::super::disk::DiskState;
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
 use super::super::notices::Notice;
+use super::super::partitions::Lacking;
 use super::super::server::StartError;
 use super::applier;
 use super::asking::ControlError;
@@ -71,11 +72,14 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
     if node.quorum.applier.send(applier::Ask::Open(reply)).is_ok()
         && let Ok(opened) = opened.await
     {
-        let short = opened?;
+        let Lacking { short, bare } = opened?;
         if !short.is_empty() {
-            register(node, &Registration { logs: Logs::Short(short), ..registration }).await;
+            register(node, &Registration { logs: Logs::Short(short), ..registration.clone() }).await;
             // Where it cannot be written the next start says the same again.
             node.checkpoint_marks().await;
+        }
+        if !bare.is_empty() {
+            register(node, &Registration { logs: Logs::Bare(bare), ..registration }).await;
         }
     }
     loop {

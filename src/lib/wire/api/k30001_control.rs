@@ -13,7 +13,8 @@ message! {
         create: Option<CreateOnDemand> => 0..; null 0..,
         producer_ids: bool => 0..,
     }
-    /// A node is there, in a new life. `clean_epoch` is the epoch of its last life, if that ended cleanly, else -1; -2 where it has no logs.
+    /// A node is there, in a new life. `clean_epoch` is the epoch of its last life, if that ended cleanly, else -1; -2 where it has no logs; -3
+    /// where those of `short` are only known to be empty.
     Register {
         broker: i32 => 0..,
         incarnation: Uuid => 0..,
