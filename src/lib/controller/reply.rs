@@ -52,7 +52,7 @@ pub enum Reply {
     AclsDeleted(Vec<Result<Vec<Acl>, Refusal>>),
 }
 
-/// What became of an [`IsrChange`].
+/// What became of an [`IsrChange`](super::IsrChange).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrAnswer {
     /// The partition's topic.
