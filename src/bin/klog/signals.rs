@@ -15,6 +15,7 @@ use crate::output::Talk;
 
 /// A verb that has not ended so long after a signal says why.
 const LINGERS_AFTER: Duration = Duration::from_secs(3);
+const LINGERING: &str = "what was begun is still being finished; a second signal ends at once, without that";
 
 /// This thread leaves these signals to the main one: that may hold them back, and knows of one before it does anything else.
 pub fn deafen() {
@@ -52,7 +53,7 @@ impl Stop {
 
     fn install_with(talk: Talk, on_first: impl FnOnce() + Send + 'static) -> io::Result<Stop> {
         // A thread of its own: any other may stand in a write that nobody reads, or wait for one that does.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut ends = {
             let _inside = runtime.enter();
             Ends::new()?
@@ -64,15 +65,7 @@ impl Stop {
             runtime.block_on(ends.next());
             sender.send_replace(true);
             on_first();
-            // Stderr may stand still, too.
-            let _ = std::thread::Builder::new().spawn(move || tell_lingering(talk));
-            loop {
-                match runtime.block_on(ends.next()) {
-                    // That nobody looks any more is no reason to hurry.
-                    End::Hangup => (),
-                    end => std::process::exit(end.code().into()),
-                }
-            }
+            std::process::exit(runtime.block_on(second(&mut ends, talk)).code().into());
         })?;
         Ok(Stop { asked, has_come })
     }
@@ -90,10 +83,21 @@ impl Stop {
     }
 }
 
-/// To end well may take minutes where a broker is silent.
-fn tell_lingering(talk: Talk) {
-    std::thread::park_timeout(LINGERS_AFTER);
-    talk.note("what was begun is still being finished; a second signal ends at once, without that");
+/// Waits for the signal that ends at once, and says that there is one: to end well may take minutes where a broker is silent.
+async fn second(ends: &mut Ends, talk: Talk) -> End {
+    let mut next = async || loop {
+        match ends.next().await {
+            // That nobody looks any more is no reason to hurry.
+            End::Hangup => (),
+            end => break end,
+        }
+    };
+    if let Ok(end) = tokio::time::timeout(LINGERS_AFTER, next()).await {
+        return end;
+    }
+    // Stderr may stand still, too.
+    let _ = std::thread::Builder::new().spawn(move || talk.note(LINGERING));
+    next().await
 }
 
 /// What a wait for input ended with.
