@@ -98,10 +98,11 @@ impl<'a> Writers<'a> {
     /// Who gave `--create` numbers would take them for the topic's.
     fn tell_other_than_asked(&self, found: &TopicInfo) {
         let Some(Create { partitions, replicas }) = self.create else { return };
-        let has = [found.partitions.len(), found.partitions.first().map_or(0, |first| first.replicas.len())].map(|count| count as u64);
-        let differs = |asked: Option<i32>, has: u64| asked.is_some_and(|asked| u64::try_from(asked) != Ok(has));
-        if differs(*partitions, has[0]) || differs(replicas.map(i32::from), has[1]) {
-            let (partitions, replicas) = (count_of(has[0], "partition"), count_of(has[1], "replica"));
+        let partitions_count = found.partitions.len() as u64;
+        let replicas_count = found.partitions.first().map_or(0, |first| first.replicas.len() as u64);
+        let differs = |asked: Option<i32>, count: u64| asked.is_some_and(|asked| u64::try_from(asked) != Ok(count));
+        if differs(*partitions, partitions_count) || differs(replicas.map(i32::from), replicas_count) {
+            let (partitions, replicas) = (count_of(partitions_count, "partition"), count_of(replicas_count, "replica"));
             self.talk.note(format!("topic {} is there with {partitions} and {replicas} of each: --create leaves it so", found.name));
         }
     }
