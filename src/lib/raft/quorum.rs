@@ -256,8 +256,8 @@ impl<D: Disk> Quorum<D> {
         self.node.raft.raft_log.last_index() + 1
     }
 
-    /// Campaigns without waiting for a timeout, again and again for a while: for a driver that knows that there can be no leader.
-    pub fn campaign(&mut self) {
+    /// Campaigns without waiting for a timeout, again and again for a while: where it is known that there can be no leader.
+    pub(super) fn campaign(&mut self) {
         let pause = HURRY_STEP_TICKS;
         self.hurry = Some(Hurry { ticks_left: self.config.election_ticks.saturating_mul(2), next_in: pause, pause });
         self.campaign_now();
