@@ -43,7 +43,7 @@ pub enum Ask {
     Role(Numbered),
     /// The state is wanted as a snapshot.
     Snapshot,
-    /// The partitions are to be opened: until then only the image changes. The answer names those that have lost records.
+    /// The partitions are to be opened: until then only the image changes. The answer names those that have lost records, or may have.
     Open(oneshot::Sender<Result<Lacking, PartitionsError>>),
     /// The end.
     Stop,

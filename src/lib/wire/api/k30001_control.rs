@@ -24,7 +24,7 @@ message! {
         rack: Option<String> => 0..; null 0..,
         short: Vec<ShortLog> => 0..; tag 0,
     }
-    /// A partition of which a node that is registered has lost committed records.
+    /// A partition of which a node that is registered has lost committed records, or holds none.
     ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
     /// A host and a port.
     Address { host: String => 0.., port: u16 => 0.. }

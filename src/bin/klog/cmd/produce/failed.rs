@@ -89,7 +89,7 @@ impl FailedFile {
             let _ = fs::remove_file(&self.path);
         }
         let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path);
-        // Without a new file all stays as it was, and the next line tries again.
+        // Without a new file the old one gets its name back, if it still has one, and the next line tries again.
         self.file = BufWriter::new(file.inspect_err(|_| aside.iter().for_each(|aside| _ = fs::rename(aside, &self.path)))?);
         self.earlier = aside.map_or(Earlier::Nothing, Earlier::Aside);
         Ok(())
