@@ -309,6 +309,21 @@ fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
 }
 
 #[test]
+fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_leader() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    words(&place, "topic create t --assign 1:2:3").good();
+    place.cluster("stop 3").good();
+    place.cluster("kill 1 2").good();
+    for node in [1, 2] {
+        fs::remove_file(place.clusters().join(format!("dev/node-{node}/klog-boot"))).unwrap();
+    }
+    place.cluster("start 1 2").good();
+    until("it has a leader", LONG, || words(&place, "topic describe --health offline --no-headers").stdout.is_empty().then_some(()));
+    assert_eq!(words(&place, "consume t -e").good().stdout, "");
+}
+
+#[test]
 fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leader() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();

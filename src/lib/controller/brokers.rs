@@ -65,10 +65,15 @@ pub(super) fn register(
         });
     } else if let Logs::Short(lacking) | Logs::Bare(lacking) = &registration.logs {
         let electorate = Electorate::new(image, rules);
-        let change = if matches!(registration.logs, Logs::Short(_)) { emptied } else { bare };
+        let has_waited = same.is_some_and(Broker::is_active);
+        let change = |partition| match registration.logs {
+            Logs::Bare(_) if has_waited => unsure(partition, id).map(|next| next.waiting_no_more(id, &electorate)),
+            Logs::Bare(_) => unsure(partition, id).map(|next| next.giving_way(id)),
+            Logs::Whole(_) | Logs::Unsure | Logs::Gone | Logs::Short(_) => emptied(partition, id),
+        };
         for (topic, index) in lacking.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index))) {
             // Where nobody has more, it goes on with what it has.
-            let next = topic.partition(index).filter(|now| 1 < now.replicas.len()).and_then(|now| change(now, id));
+            let next = topic.partition(index).filter(|now| 1 < now.replicas.len()).and_then(change);
             let settled = next.and_then(|next| next.settle(&electorate, electorate.rules_of(topic)));
             records.extend(settled.map(|partition| Record::Partition { topic: topic.id, index, partition }));
         }
@@ -82,10 +87,10 @@ fn emptied(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
     (counts && partition.replicas.contains(&id)).then(|| Next::of(partition).forgetting(id))
 }
 
-/// What becomes of a partition of which a node holds nothing; nothing where it has a leader, or where that is all that was committed.
-fn bare(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
+/// A change of a partition of which a node holds nothing; none where it has a leader, or where that is all that was committed.
+fn unsure(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
     let is_unsure = partition.leader.is_none() && !partition.isr.contains(&id) && !partition.elr.contains(&id);
-    (is_unsure && partition.replicas.contains(&id)).then(|| Next::of(partition).giving_way(id))
+    (is_unsure && partition.replicas.contains(&id)).then(|| Next::of(partition))
 }
 
 /// Decides UnfenceBroker.

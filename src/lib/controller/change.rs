@@ -7,7 +7,7 @@
 //! | the first of the replicas that is in sync and active | |
 //! | who leads now, though it is shutting down | in sync and alive: nobody else can |
 //! | the first of the replicas that is in the ELR and active | it is the ISR alone then |
-//! | the last known leader, or the first that is active of those to whom it gave way | ISR and ELR are empty; it recovers |
+//! | the last known leader, or the one to whom it gave way | ISR and ELR are empty; it recovers |
 //! | the first of the replicas that is active, and has lost nothing if there is such a one | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
@@ -170,18 +170,32 @@ impl<'a> Next<'a> {
         self.losing(id)
     }
 
-    /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: they may lead in
-    /// its place, unless all of them are known to have lost records too.
+    /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: the one that
+    /// was in sync longest leads in its place, unless all of them are known to have lost records too.
     pub(super) fn giving_way(mut self, id: BrokerId) -> Next<'a> {
         if self.to.last_known_elr.contains(&id) {
-            let others = self.to.replicas.iter().filter(|other| **other != id && !self.to.emptied.contains(other));
-            let others: Vec<BrokerId> = others.copied().collect();
-            if others.is_empty() {
-                return self;
-            }
-            self.to.last_known_elr = others;
+            let Some(heir) = self.heirs().find(|other| *other != id) else { return self };
+            self.to.last_known_elr = vec![heir];
         }
         self.forgetting(id)
+    }
+
+    /// The node holds nothing, and has waited in vain for the one to whom the last leader gave way: the best of those that are there leads.
+    /// A last leader that may have records is waited for on.
+    pub(super) fn waiting_no_more(mut self, id: BrokerId, electorate: &Electorate<'_>) -> Next<'a> {
+        let to = &self.to;
+        let gave_way = to.left.first().is_some_and(|last| to.emptied.contains(last)) && !to.last_known_elr.is_empty();
+        if gave_way && to.isr.is_empty() && to.elr.is_empty() {
+            let best = self.heirs().find(|other| electorate.active.contains(other)).unwrap_or(id);
+            self.to.emptied.retain(|other| *other != best);
+            self.to.last_known_elr = vec![best];
+        }
+        self
+    }
+
+    /// The replicas that are not known to have lost records, those first that were in sync last.
+    fn heirs(&self) -> impl Iterator<Item = BrokerId> {
+        self.to.left.iter().chain(&self.to.replicas).copied().filter(|id| !self.to.emptied.contains(id))
     }
 
     /// The node is none any more, and in the ISR only where it is the last.
@@ -220,6 +234,7 @@ impl<'a> Next<'a> {
         self.settle_leader(electorate, rules);
         let Next { now, mut to, .. } = self;
         to.emptied.retain(|id| to.leader.is_none() && to.replicas.contains(id));
+        to.left = now.isr.iter().chain(&now.left).copied().filter(|id| !to.isr.contains(id) && to.replicas.contains(id)).collect();
         // What a replica that leaves says of its log must not count for the one that it may begin anew (Kafka's `PartitionChangeBuilder`).
         if to.leader != now.leader || !now.replicas.iter().all(|id| to.replicas.contains(id)) {
             to.leader_epoch = now.leader_epoch.next();

@@ -117,6 +117,7 @@ pub enum Logs {
     /// Said by a process that is registered and has opened them: these lack committed records, and it counts for them as if they were gone.
     Short(Vec<(TopicId, PartitionIndex)>),
     /// Said by such a process too: these hold nothing, and a power cut may have taken what they had. Any other replica has no less.
+    /// Said again once it is active: it has waited long enough for those that are away.
     Bare(Vec<(TopicId, PartitionIndex)>),
 }
 

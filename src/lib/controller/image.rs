@@ -57,8 +57,10 @@ pub struct Partition {
     /// Those out of the ISR that hold all that is committed: they left it while it was below `min.insync.replicas`, and since then nothing
     /// was committed (KIP-966).
     pub elr: Vec<BrokerId>,
-    /// Who led when the last of both went: it may lead again where nobody else can. In place of one that holds nothing, the other replicas.
+    /// Who led when the last of both went: it may lead again where nobody else can. In place of one that holds nothing, the one to whom it gave way.
     pub last_known_elr: Vec<BrokerId>,
+    /// Those that were in the ISR and are not, the last to go first.
+    pub left: Vec<BrokerId>,
     /// Those that have lost committed records since it had a leader last: an unclean election takes them last.
     pub emptied: Vec<BrokerId>,
     /// Those of the replicas that a reassignment adds.

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::controller::{BrokerLife, Command, Logs, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
-use crate::types::{BrokerEpoch, BrokerId};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
 use super::super::disk::DiskState;
 use super::super::metadata::MetadataError;
@@ -33,6 +33,8 @@ const AGAIN: Duration = Duration::from_millis(50);
 const WAITING_TOLD_AFTER: Duration = Duration::from_secs(5);
 /// In how many steps the length of a session is counted.
 const SESSION_STEPS: u32 = 10;
+/// For so many lengths of a session a partition whose replicas here are empty waits for one that is away.
+const HEIR_SESSIONS_MAX: u32 = 5;
 /// How long a leaving node waits for others to lead what it led, and for another controller.
 const LEAVE_MAX: Duration = Duration::from_millis(1_500);
 
@@ -68,6 +70,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
     let epoch = life.epoch.get().to_string().into_bytes();
     even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
     node.quorum.set_life(life);
+    let mut said_bare = None;
     let (reply, opened) = oneshot::channel();
     if node.quorum.applier.send(applier::Ask::Open(reply)).is_ok()
         && let Ok(opened) = opened.await
@@ -79,16 +82,39 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
             node.checkpoint_marks().await;
         }
         if !bare.is_empty() {
-            register(node, &Registration { logs: Logs::Bare(bare), ..registration }).await;
+            register(node, said_bare.insert(Registration { logs: Logs::Bare(bare), ..registration })).await;
         }
     }
     loop {
         match report(node, life, Intent::Serve).await {
             Ok(BeatAnswer::Known { fenced: false, index }) => {
                 node.metadata.wait_for(index, Instant::now() + Duration::from_secs(60)).await;
+                if let Some(registration) = said_bare {
+                    node.tasks.spawn(give_up_waiting(Arc::clone(node), life, registration));
+                }
                 return Ok(());
             }
             Ok(BeatAnswer::Known { .. } | BeatAnswer::Stale) | Err(_) => tokio::time::sleep(AGAIN).await,
+        }
+    }
+}
+
+/// Says again which logs are empty, so that a node that stays away does not keep their partitions without a leader for good: most of them
+/// never had a record.
+async fn give_up_waiting(node: Arc<Node>, life: BrokerLife, registration: Registration) {
+    let Logs::Bare(bare) = &registration.logs else { return };
+    loop {
+        tokio::time::sleep(Duration::from_millis(node.settings().broker_session_ms) * HEIR_SESSIONS_MAX).await;
+        let image = node.image();
+        let is_awaited = |(topic, index): &(TopicId, PartitionIndex)| {
+            let partition = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
+            partition.is_some_and(|now| now.leader.is_none() && now.emptied.contains(&life.broker))
+        };
+        let awaited: Vec<_> = bare.iter().copied().filter(is_awaited).collect();
+        let Some(broker) = image.broker(life.broker).filter(|broker| broker.epoch == life.epoch && !awaited.is_empty()) else { return };
+        if broker.is_active() {
+            // What has no answer is said again the next time.
+            let _ = node.control(Command::RegisterBroker(Registration { logs: Logs::Bare(awaited), ..registration.clone() })).await;
         }
     }
 }
