@@ -14,6 +14,8 @@ use crate::wire::records::{BatchHeader, BatchView, Compression, Record, RecordEr
 const CHUNK_BYTES: usize = 1 << 20;
 /// Where the magic byte of a batch is.
 const MAGIC_AT: usize = 16;
+/// Where a batch says how many bytes of it follow.
+const LENGTH_AT: std::ops::Range<usize> = 8..12;
 const MAGIC: u8 = 2;
 /// The header of a batch.
 const HEADER_BYTES: usize = 61;
@@ -188,7 +190,8 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
 }
 
 /// Where the log goes on behind the damage at `position`. A record's value may hold whole batches. The length in the damaged batch's header does
-/// not tell them from the log by itself, for no checksum is over it: it has to lead to the next offset, or the batch's records have to lead to them.
+/// not tell them from the log by itself, for no checksum is over it: it has to lead to where something else begins, or the batch's records have to lead to
+/// them.
 fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
     let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?) else { return Ok(Some(first)) };
@@ -196,6 +199,10 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     let follows = |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
     if first < said_end && said_end < bytes.file_len && batch_at(bytes, said_end, last_offset)?.is_ok_and(|next| follows(next.header())) {
         return Ok(Some(said_end));
+    }
+    let is_next = BatchHeader::read(bytes.at(first, HEADER_BYTES)?).is_ok_and(|next| follows(&next));
+    if first < said_end && !is_next && is_edge(bytes, said_end, &damaged)? && !is_whole_before(bytes, position, first)? {
+        return first_batch_from(bytes, said_end, last_offset);
     }
     if said_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
         return Ok(Some(first));
@@ -213,6 +220,24 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
         found = first_batch_from(bytes, place + next.total_len() as u64, last_offset)?;
     }
     Ok(found)
+}
+
+/// Whether a batch may end there: with the file, before zeros, or before the header of a later one.
+fn is_edge(bytes: &mut Bytes, position: u64, batch: &BatchHeader) -> io::Result<bool> {
+    if bytes.file_len <= position {
+        return Ok(bytes.file_len == position);
+    }
+    let behind = bytes.at(position, HEADER_BYTES)?;
+    Ok(behind.iter().all(|byte| *byte == 0) || BatchHeader::read(behind).is_ok_and(|next| batch.last_offset() < next.base_offset))
+}
+
+/// Whether the batch at `position` has its checksum if it is taken to end at `end`: then its length is all that is wrong with it.
+fn is_whole_before(bytes: &mut Bytes, position: u64, end: u64) -> io::Result<bool> {
+    let mut batch = bytes.at(position, usize::try_from(end - position).map_err(io::Error::other)?)?.to_vec();
+    let length = i32::try_from(batch.len().saturating_sub(LENGTH_AT.end)).map_err(io::Error::other)?;
+    let Some(place) = batch.get_mut(LENGTH_AT) else { return Ok(false) };
+    place.copy_from_slice(&length.to_be_bytes());
+    Ok(BatchView::first(&batch).is_ok_and(|view| view.check_crc().is_ok()))
 }
 
 /// Where the first whole batch from there on begins.
@@ -351,11 +376,17 @@ mod tests {
         check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
         check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
         check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
-        // Its records lead nowhere, or seem packed; its length leads to the next offset.
+        // Its records lead nowhere, or seem packed; its length leads to where something else begins.
         for at in [HEADER_BYTES, 22] {
             let mut damaged = outer.clone();
             damaged[at] ^= 1;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+            check(&[&a, &damaged, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len()), "batch 3"]);
+            check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
+            check(&[&a, &damaged, &[0; 500]], &["batch 0", &format!("damage {} at end", outer.len() + 500)]);
+            let mut next = c.clone();
+            next[HEADER_BYTES] ^= 1;
+            check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
         }
     }
 
@@ -367,6 +398,17 @@ mod tests {
         check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
         long[HEADER_BYTES] ^= 1;
         check(&[&a, &long, &batch(2, "c")], &["batch 0", &long_len, "batch 2"]);
+    }
+
+    #[test]
+    fn nor_does_it_where_it_leads_to_the_end_of_another_behind_a_gap() {
+        let (a, c, d) = (batch(0, "a"), batch(7, "c"), batch(8, "d"));
+        for behind in [&d[..], &[], &[0; 500]] {
+            let mut long = batch(1, "b");
+            let said = u32::try_from(long.len() + c.len() - 12).expect("small");
+            long[8..12].copy_from_slice(&said.to_be_bytes());
+            assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
+        }
     }
 
     #[test]
