@@ -161,6 +161,19 @@ fn a_signal_also_ends_what_the_command_has_started() {
     assert_eq!(run.end().0, Some(128 + Signal::SIGTERM as i32));
 }
 
+#[test]
+fn so_it_does_where_the_command_ends_well_and_what_it_has_started_starts_more() {
+    let inner = "trap 'cat <&3 & exit' TERM; cat <&3 & echo ready; wait";
+    let script = format!("exec 3<&0; trap 'exit 0' TERM; sh -c \"{inner}\" & wait");
+    let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", &script]);
+    let mut run = Waiting::of(command, temporary);
+    until("all have started", LONG, || (run.cats().len() == 1).then_some(()));
+    kill(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    until("the run has ended", LONG, || run.child.try_wait().unwrap());
+    assert_eq!(run.cats(), [""; 0]);
+    assert_eq!(run.end().0, Some(0));
+}
+
 /// As `timeout` and CI runners send it. To many programs a second one means "at once".
 #[test]
 fn who_has_had_the_signal_with_us_does_not_get_another_and_nohup_holds() {

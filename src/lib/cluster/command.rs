@@ -26,6 +26,8 @@ use crate::os::end_with_us;
 
 /// How long a command may take to end after an interrupt before it is told more firmly.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// So often those are killed that the killed ones have started meanwhile.
+const KILL_ROUNDS_MAX: usize = 5;
 
 /// How the command ended.
 #[derive(Debug)]
@@ -75,6 +77,7 @@ pub async fn run(
         }
     };
     let signal_came = ends.has_come()?;
+    let mut was_told = false;
     let status = loop {
         tokio::select! {
             status = child.wait() => {
@@ -90,29 +93,33 @@ pub async fn run(
                 }
                 // It may have been sent to the command as well, so it is not sent again: twice means "at once" to many programs.
                 let first = (asked != End::Interrupt).then_some(Signal::SIGTERM);
+                was_told = true;
                 break end(&mut child, first).await?;
             }
         }
     };
-    // One that ends well has dealt with the signal, and with what it has started.
-    if signal_came.load(Ordering::SeqCst) && !status.success() {
+    // One that ends well after a ^C has dealt with it, and with what it has started.
+    if was_told || signal_came.load(Ordering::SeqCst) && !status.success() {
         end_orphans(home).await;
     }
     Ok(Ended { code: code_of(status), ..ended })
 }
 
 /// A shell that is told to end tells nobody, and its clients would wait for good for a cluster that is gone. Daemons and nodes, which have left
-/// our session, are meant to stay, and so is what the command has put under `nohup`.
+/// our session, are meant to stay, and so is what ignores SIGHUP, as most programs under `nohup` do.
 async fn end_orphans(home: &Home) {
     let stays = |pid: Pid| getsid(Some(pid)) != getsid(None) || ignores_hangup(pid) && !ignores_hangup(Pid::this());
-    let started = process::started_with(VARIABLE, home.folder());
-    let orphans: Vec<Process> = started.filter(|pid| !stays(Pid::from_raw(*pid))).filter_map(Process::of).collect();
+    // Looked for anew each time: a script that has heard of nothing goes on starting others.
+    let orphans = || -> Vec<Process> {
+        process::started_with(VARIABLE, home.folder()).filter(|pid| !stays(Pid::from_raw(*pid))).filter_map(Process::of).collect()
+    };
     // They may have had the signal too, and be cleaning up.
-    wait_for_all(&orphans).await;
+    wait_for_all(&orphans()).await;
+    let told = orphans();
     // One that is gone already is what was wanted.
-    orphans.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
-    wait_for_all(&orphans).await;
-    start::kill(&orphans);
+    told.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
+    wait_for_all(&told).await;
+    std::iter::repeat_with(orphans).take(KILL_ROUNDS_MAX).take_while(|left| !left.is_empty()).for_each(|left| start::kill(&left));
 }
 
 async fn wait_for_all(processes: &[Process]) {

@@ -84,7 +84,7 @@ const RUN: Verb = Verb {
            klog cluster kill and the like act on this cluster, by KLOG_CLUSTER. \
            Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing of the cluster stays behind, \
            however it ends. ^C is the command's to deal with; where a signal has ended it, what it has started is ended too, \
-           except daemons and what runs under nohup.",
+           except daemons (setsid) and what ignores SIGHUP.",
     examples: &[
         ("klog cluster run -- ./my-tests.sh", "tests with brokers of their own"),
         ("klog cluster run -n 1 --set num.partitions=6 -- sh", "a shell with a broker"),
