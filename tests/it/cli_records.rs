@@ -5,6 +5,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
+use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use klog::wire::codec::Records;
+use klog::wire::records::{BatchBuilder, BatchOptions};
+
+use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
 pub fn klog(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
@@ -297,4 +302,41 @@ fn what_failed_before_is_kept_until_the_input_is_read() {
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "before\n");
     assert!(child.wait().unwrap().success());
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "");
+}
+
+#[test]
+fn a_size_that_the_format_cannot_hold_ends_the_reading_before_its_record() {
+    let node = Node::start();
+    let long = "x".repeat(255);
+    ok(&node, &["produce", "t"], format!("a\n{long}\nb\n").as_bytes());
+    for how in [&["-g", "g"][..], &["--tail", "3"], &["--order", "time"]] {
+        let read = klog(&node, &[&["consume", "t", "-e", "-f", "%V{big8}%v"], how].concat(), b"");
+        let said = String::from_utf8_lossy(&read.stderr);
+        assert!(said.contains("t-0, offset 1: a size of 255, where the format has room for 254"), "{how:?}: {said}");
+        assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"\x01a"[..]), "{how:?}");
+    }
+    check(&node, &["consume", "t", "-e", "-g", "g"], &format!("{long}\nb\n"));
+}
+
+#[test]
+fn a_time_before_1970_is_shown_and_copied() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append(-5000, None, Some(b"old"), &[]).unwrap();
+    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) }];
+    let topic_data = vec![RequestTopicData { name: "t".to_owned(), partition_data, ..Default::default() }];
+    Raw::connect(node.address()).unwrap().call(9, &ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() });
+    ok(&node, &["topic", "copy", "t", "u"], b"");
+    check(&node, &["consume", "u", "-e", "-f", "%T %v"], "-5000 old");
+}
+
+#[test]
+fn a_record_without_a_time_has_none_when_it_is_tried_again() {
+    let (node, folder) = (Node::start(), tempfile::tempdir().unwrap());
+    let failed = folder.path().join("failed");
+    ok(&node, &["topic", "create", "compacted", "-c", "cleanup.policy=compact"], b"");
+    klog(&node, &["produce", "compacted", "-f", "%T %v\\n", "--failed", failed.to_str().unwrap()], b"-1 keyless\n");
+    let line = std::fs::read_to_string(failed).unwrap();
+    assert!(line.contains(r#""timestamp":-1"#), "{line}");
 }

@@ -130,6 +130,7 @@ fn write_records(
     index: &mut u64,
 ) -> anyhow::Result<()> {
     let facts = facts(batch.header());
+    let mut written = Ok(());
     let read = batch.records(|offset, timestamp, record| {
         let headers: Vec<RowHeader<'_>> = record.headers.map(|header| RowHeader { name: header.key, value: header.value }).collect();
         let row = Row {
@@ -146,24 +147,29 @@ fn write_records(
         };
         *index += 1;
         let readable = if raw { None } else { Readable::of(&row) };
-        match &readable {
+        let this = match &readable {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
-                write_record(out, &Row { key: Some(readable.key.as_bytes()), value, ..row }, shown, Embed::Both);
+                write_record(out, &Row { key: Some(readable.key.as_bytes()), value, ..row }, shown, Embed::Both)
             }
             None => write_record(out, &row, shown, Embed::Nothing),
+        };
+        if written.is_ok() {
+            written = this;
         }
         ControlFlow::Continue(())
     });
-    Ok(read?)
+    read?;
+    Ok(written?)
 }
 
-fn write_record(out: &mut Vec<u8>, row: &Row<'_>, shown: &Shown, embed: Embed) {
+fn write_record(out: &mut Vec<u8>, row: &Row<'_>, shown: &Shown, embed: Embed) -> Result<(), Failure> {
     match shown {
         Shown::Batches => {}
-        Shown::Format(format) => format.write(out, row),
+        Shown::Format(format) => format.check_sizes(row).map(|()| format.write(out, row))?,
         Shown::JsonLines => jsonl::write(out, row, embed),
     }
+    Ok(())
 }
 
 fn facts(header: &BatchHeader) -> BatchFacts {

@@ -26,6 +26,10 @@ pub fn escape(text: &str) -> Result<(u8, &str), String> {
         Some('n') => b'\n',
         Some('t') => b'\t',
         Some('r') => b'\r',
+        // To printf and kcat that is an octal number.
+        Some('0') if chars.as_str().starts_with(|next: char| next.is_digit(8)) => {
+            return Err(r"\0 before a digit: write the byte as \xNN".to_owned());
+        }
         Some('0') => 0,
         Some('\\') => b'\\',
         Some('x') => {
@@ -55,7 +59,7 @@ mod tests {
         ] {
             assert_eq!(unescape(text).ok().as_deref(), Some(bytes), "{text}");
         }
-        for text in ["\\", r"\q", r"\x", r"\x1", r"\x1é", r"\xg0"] {
+        for text in ["\\", r"\q", r"\x", r"\x1", r"\x1é", r"\xg0", r"\012"] {
             assert!(unescape(text).is_err(), "{text}");
         }
     }

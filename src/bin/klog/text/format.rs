@@ -111,6 +111,14 @@ impl Format {
         self.pieces.iter().any(|piece| matches!(piece, Piece::Date(_) | Piece::Number(NumberField::Timestamp, _)))
     }
 
+    /// Refuses a record with a size that its place in the format cannot hold: whoever reads that would take its bytes for other records.
+    pub fn check_sizes(&self, row: &Row<'_>) -> Result<(), Failure> {
+        let Some((size, max)) = too_large(&self.pieces, row) else { return Ok(()) };
+        let message =
+            format!("{}-{}, offset {}: a size of {size}, where the format has room for {max}", row.topic, row.partition, row.offset);
+        Err(Failure::failed("format_too_narrow", message).hint("{big32} and {little32} hold every size"))
+    }
+
     /// Appends the record.
     pub fn write(&self, out: &mut Vec<u8>, row: &Row<'_>) {
         self.write_pieces(&self.pieces, out, row);
@@ -172,6 +180,20 @@ impl Format {
             out.extend_from_slice(header.value.unwrap_or(b"NULL"));
         }
     }
+}
+
+/// The first size or count that does not fit, and the largest that would: all bits set stand for null.
+fn too_large(pieces: &[Piece], row: &Row<'_>) -> Option<(i64, i64)> {
+    pieces.iter().find_map(|piece| match piece {
+        Piece::Number(
+            field @ (NumberField::KeyLen | NumberField::ValueLen | NumberField::HeadersCount),
+            NumberShape::Big(len @ ..4) | NumberShape::Little(len @ ..4),
+        ) => Some((field.of(row), (1 << (8 * len)) - 2)).filter(|(size, max)| max < size),
+        Piece::Headers(Some(inner)) => {
+            row.headers.iter().find_map(|header| too_large(inner, &Row { key: Some(header.name), value: header.value, ..*row }))
+        }
+        Piece::Literal(_) | Piece::Bytes(..) | Piece::Number(..) | Piece::Date(_) | Piece::Attribute(_) | Piece::Headers(None) => None,
+    })
 }
 
 fn write_hex(out: &mut Vec<u8>, bytes: &[u8]) {

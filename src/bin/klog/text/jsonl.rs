@@ -284,9 +284,7 @@ pub fn parse(line: &[u8]) -> Result<Option<Parsed<'_>>, String> {
     if let Some(partition) = line.partition.filter(|partition| *partition < 0) {
         return Err(format!("{partition} is not a partition"));
     }
-    if let Some(timestamp) = line.timestamp.filter(|timestamp| *timestamp < -1) {
-        return Err(format!("{timestamp} is not a timestamp: milliseconds since 1970, or -1 for none"));
-    }
+    line.timestamp.map(super::time::check_timestamp).transpose()?;
     Ok(Some(Parsed {
         topic: line.topic,
         partition: line.partition,

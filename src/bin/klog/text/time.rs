@@ -19,6 +19,11 @@ pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     parse_time_in(text, now_ms, &TimeZone::system())
 }
 
+/// The time of a record that is to be stored. Kafka's own producer refuses those before 1970, and so may its readers.
+pub fn check_timestamp(ms: i64) -> Result<i64, String> {
+    if ms < -1 { Err(format!("{ms} is not a timestamp: milliseconds since 1970, or -1 for none")) } else { Ok(ms) }
+}
+
 fn parse_time_in(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
     if text.is_empty() {
         return None;

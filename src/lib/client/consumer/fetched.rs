@@ -201,7 +201,7 @@ impl FetchedBatch<'_> {
             if offset < self.from {
                 continue;
             }
-            let timestamp = Some(self.unpacked.timestamp_of(&record)).filter(|ms| 0 <= *ms).map(WallMs);
+            let timestamp = Some(self.unpacked.timestamp_of(&record)).filter(|ms| *ms != -1).map(WallMs);
             let shown =
                 ConsumerRecord { offset, timestamp, key: record.key, value: record.value, headers: record.headers, batch: &self.facts };
             if let ControlFlow::Break(value) = see(&shown) {

@@ -158,13 +158,8 @@ pub(super) fn visit(bytes: &[u8], mut see: impl FnMut(i32, i64, &NewRecord<'_>))
         let record = record.expect("a sealed batch holds sound records");
         let headers: Vec<Header<'_>> = record.headers.collect();
         let timestamp = unpacked.timestamp_of(&record);
-        let shown = NewRecord {
-            key: record.key,
-            value: record.value,
-            headers: &headers,
-            timestamp: (0 <= timestamp).then_some(WallMs(timestamp)),
-            partition: None,
-        };
+        let shown =
+            NewRecord { key: record.key, value: record.value, headers: &headers, timestamp: Some(WallMs(timestamp)), partition: None };
         see(nth, timestamp, &shown);
     }
 }

@@ -4,6 +4,7 @@ use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC, Ti
 use klog::types::{Offset, TopicPartition};
 
 use super::options::{Look, Options};
+use crate::exit::Failure;
 use crate::text::grep::Grep;
 use crate::text::internal::Readable;
 use crate::text::jsonl::{self, Embed};
@@ -20,6 +21,8 @@ pub struct Printer<'a> {
     first: u64,
     /// How many were written.
     pub printed: u64,
+    /// Why the last one that was to be written was not. Nothing may be written behind it.
+    pub refused: Option<Failure>,
 }
 
 impl<'a> Printer<'a> {
@@ -28,10 +31,10 @@ impl<'a> Printer<'a> {
             (Some(Edge::At(first)), Some(_), None) => first,
             _ => 0,
         };
-        Printer { look: &options.look, grep: &options.grep, raw: options.raw, first, printed: 0 }
+        Printer { look: &options.look, grep: &options.grep, raw: options.raw, first, printed: 0, refused: None }
     }
 
-    /// Appends a record, unless a condition leaves it out. Gives whether it was appended.
+    /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
     #[inline]
     pub fn print(&mut self, out: &mut Vec<u8>, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
         match self.look {
@@ -51,35 +54,34 @@ impl<'a> Printer<'a> {
         self.first <= record.offset.get().unsigned_abs() && (self.grep.is_empty() || self.see(from, record, fits))
     }
 
-    /// Appends a record, unless a condition leaves it out. Gives whether it was appended.
+    /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
     pub fn print_row(&mut self, out: &mut Vec<u8>, row: &Row<'_>) -> bool {
-        let printed = self.shown(row, |printer, row, readable| {
-            let fits = printer.fits(row);
-            if fits {
-                printer.write(out, row, readable);
-            }
-            fits
-        });
-        self.printed += u64::from(printed);
-        printed
+        let written = self.shown(row, |printer, row, readable| printer.fits(row).then(|| printer.write(out, row, readable)));
+        match written {
+            None => return false,
+            Some(Ok(())) => self.printed += 1,
+            Some(Err(failure)) => self.refused = Some(failure),
+        }
+        true
     }
 
     fn fits(&self, row: &Row<'_>) -> bool {
         self.grep.iter().all(|grep| grep.keeps(row))
     }
 
-    fn write(&self, out: &mut Vec<u8>, row: &Row<'_>, readable: Option<&Readable>) {
+    fn write(&self, out: &mut Vec<u8>, row: &Row<'_>, readable: Option<&Readable>) -> Result<(), Failure> {
         match (self.look, readable) {
             (Look::Plain { end, .. }, Some(readable)) => {
                 out.extend_from_slice(readable.line().as_bytes());
                 out.extend_from_slice(end);
             }
             (Look::Plain { key, end, null }, None) => plain(out, row.key, row.value, key.as_deref(), end, null),
-            (Look::Format(format), _) => format.write(out, row),
+            (Look::Format(format), _) => format.check_sizes(row).map(|()| format.write(out, row))?,
             (Look::Json { .. }, Some(_)) => jsonl::write(out, row, Embed::Both),
             (Look::Json { value_is_json: true }, None) => jsonl::write(out, row, Embed::Value),
             (Look::Json { value_is_json: false }, None) => jsonl::write(out, row, Embed::Nothing),
         }
+        Ok(())
     }
 
     /// Lends the record as it is shown: what brokers write for themselves is readable.

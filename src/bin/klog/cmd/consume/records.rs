@@ -54,6 +54,9 @@ impl Reading<'_> {
     /// A record is in the buffer, which is passed on when it is time. Gives why the next one is not to follow, if so.
     #[inline]
     pub(super) fn printed(&mut self, tp: &TopicPartition, index: usize, next: Offset, count: Option<u64>) -> anyhow::Result<Option<Left>> {
+        if let Some(failure) = self.printer.refused.take() {
+            return Err(failure.into());
+        }
         let is_due = self.out.ended(index, next);
         if count.is_some_and(|count| count <= self.printer.printed) {
             return Ok(Some(Left::Full));

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::super::escape;
 use super::super::format::modifier;
-use super::super::time::parse_time;
+use super::super::time::{check_timestamp, parse_time};
 use super::{BadInput, Delimiter, Parsed, Step, piece as text_up_to};
 use crate::exit::Failure;
 
@@ -23,7 +23,12 @@ pub struct InputFormat {
     pieces: Vec<Piece>,
     /// What ends a record and stands nowhere else in it. It is none of the pieces.
     end: Option<Delimiter>,
+    /// What the last record of the input has to have of it.
+    closing: Vec<u8>,
 }
+
+/// So much of a bad field is shown.
+const SHOWN_BYTES_MAX: usize = 100;
 
 #[derive(Debug)]
 enum Piece {
@@ -83,11 +88,12 @@ impl InputFormat {
         let refuse = |what: String| Failure::usage(format!("{what} in input format '{text}'")).hint(GRAMMAR);
         let mut pieces = pieces(text).map_err(refuse)?;
         check(&pieces, true).map_err(refuse)?;
+        let closing = end_of(&pieces).map(closing_of).unwrap_or_default().to_vec();
         let end = end_of(&pieces).and_then(Delimiter::new);
         if end.is_some() {
             pieces.pop();
         }
-        Ok(InputFormat { pieces, end })
+        Ok(InputFormat { pieces, end, closing })
     }
 
     /// The first record of `input`.
@@ -95,20 +101,27 @@ impl InputFormat {
         if input.is_empty() {
             return Ok(Step::More);
         }
+        let mut is_closed = true;
         let (input, at_end, consumed) = match &self.end {
             None => (input, at_end, None),
             Some(end) => match text_up_to(end, input, at_end) {
                 None => return Ok(Step::More),
-                Some((record, consumed)) => (record, true, Some(consumed)),
+                Some((record, consumed)) if record.len() < consumed => (record, true, Some(consumed)),
+                Some((record, consumed)) => {
+                    is_closed = record.ends_with(&self.closing);
+                    (record.strip_suffix(self.closing.as_slice()).unwrap_or(record), true, Some(consumed))
+                }
             },
         };
         let mut reader = Reader { input, at: 0, at_end, sizes: Sizes::default() };
         let mut parsed = Parsed::default();
-        match reader.record(&self.pieces, &mut parsed) {
-            Ok(()) => Ok(Step::Record(parsed, consumed.unwrap_or(reader.at))),
+        match reader.record(&self.pieces, &mut parsed, true) {
+            Ok(()) if is_closed => Ok(Step::Record(parsed, consumed.unwrap_or(reader.at))),
             Err(Stop::More) if !at_end => Ok(Step::More),
             // Without an end of its own, it was all that was left.
-            Err(Stop::More) => Err(BadInput { reason: "it ends inside of a field".to_owned(), consumed: consumed.or(Some(input.len())) }),
+            Ok(()) | Err(Stop::More) => {
+                Err(BadInput { reason: "it ends inside of a field".to_owned(), consumed: consumed.or(Some(input.len())) })
+            }
             Err(Stop::Bad(reason)) => Err(BadInput { reason, consumed }),
         }
     }
@@ -125,6 +138,12 @@ fn end_of(pieces: &[Piece]) -> Option<&[u8]> {
         Piece::Number(Number::KeyLen | Number::ValueLen | Number::HeadersCount, _) | Piece::Headers(_) => false,
     };
     before.iter().all(is_without).then_some(end.as_slice())
+}
+
+/// What has to stand at the end of the input for the text that ends a format. A line needs no newline there, and all that comes before it; any
+/// other text only stands between records.
+fn closing_of(literal: &[u8]) -> &[u8] {
+    literal.strip_suffix(b"\r\n").or_else(|| literal.strip_suffix(b"\n")).unwrap_or_default()
 }
 
 enum Stop {
@@ -147,16 +166,17 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn record(&mut self, pieces: &[Piece], parsed: &mut Parsed<'a>) -> Result<(), Stop> {
+    /// `outer`: these are the pieces of the record, not of one of its headers.
+    fn record(&mut self, pieces: &[Piece], parsed: &mut Parsed<'a>, outer: bool) -> Result<(), Stop> {
         for (index, piece) in pieces.iter().enumerate() {
             // What a field without a size ends at, and whether the end of the input will do as well.
             let until = match pieces.get(index + 1) {
                 Some(Piece::Literal(literal)) => Some(&literal[..]),
                 Some(Piece::Text(..) | Piece::Number(..) | Piece::HeaderList | Piece::Headers(_)) | None => None,
             };
-            let last = pieces.len() <= index + 2;
+            let last = outer && pieces.len() <= index + 2;
             match piece {
-                Piece::Literal(literal) => self.literal(literal, pieces.len() == index + 1)?,
+                Piece::Literal(literal) => self.literal(literal, outer && pieces.len() == index + 1)?,
                 Piece::Number(number, binary) => {
                     let value = self.number(*binary, until, last)?;
                     self.place_number(*number, value, parsed)?;
@@ -178,7 +198,8 @@ impl<'a> Reader<'a> {
             self.at += literal.len();
             return Ok(());
         }
-        if rest.is_empty() && last && self.at_end {
+        if last && self.at_end && rest == closing_of(literal) {
+            self.at += rest.len();
             return Ok(());
         }
         if rest.len() < literal.len() && literal.starts_with(rest) {
@@ -199,10 +220,14 @@ impl<'a> Reader<'a> {
     fn until(&mut self, until: Option<&[u8]>, last: bool) -> Result<&'a [u8], Stop> {
         let rest = &self.input[self.at..];
         let found = until.and_then(|literal| memmem::find(rest, literal));
-        let end = match found {
-            Some(end) => end,
-            None if self.at_end && last => rest.len(),
-            None => return Err(Stop::More),
+        let end = match (found, until) {
+            (Some(end), _) => end,
+            (None, None) if self.at_end && last => rest.len(),
+            // With nothing left the field is missing, not empty.
+            (None, Some(literal)) if self.at_end && last && !rest.is_empty() => {
+                rest.strip_suffix(closing_of(literal)).ok_or(Stop::More)?.len()
+            }
+            (None, _) => return Err(Stop::More),
         };
         self.at += end;
         Ok(&rest[..end])
@@ -215,17 +240,8 @@ impl<'a> Reader<'a> {
                 let number = std::str::from_utf8(digits).ok().and_then(|digits| digits.trim().parse().ok());
                 number.ok_or_else(|| Stop::Bad(format!("{:?} is not a number", String::from_utf8_lossy(digits))))
             }
-            // Shifting up and back gives the sign of the shorter number to the longer one.
-            Binary::Big(len) => {
-                let mut bytes = [0; 8];
-                bytes[..len].copy_from_slice(self.take(len)?);
-                Ok(i64::from_be_bytes(bytes) >> (64 - 8 * len))
-            }
-            Binary::Little(len) => {
-                let mut bytes = [0; 8];
-                bytes[8 - len..].copy_from_slice(self.take(len)?);
-                Ok(i64::from_le_bytes(bytes) >> (64 - 8 * len))
-            }
+            Binary::Big(len) => Ok(unsigned(self.take(len)?.iter())),
+            Binary::Little(len) => Ok(unsigned(self.take(len)?.iter().rev())),
         }
     }
 
@@ -236,7 +252,11 @@ impl<'a> Reader<'a> {
                 Ok(_) | Err(_) => return Err(Stop::Bad(format!("{value} is not a partition"))),
             },
             Number::Offset => {}
-            Number::Timestamp => parsed.timestamp = Some(value),
+            Number::Timestamp => parsed.timestamp = Some(check_timestamp(value).map_err(Stop::Bad)?),
+            Number::KeyLen | Number::ValueLen if value < -1 => {
+                return Err(Stop::Bad(format!("{value} is not a size: bytes, or -1 for null")));
+            }
+            Number::HeadersCount if value < 0 => return Err(Stop::Bad(format!("{value} is not a number of headers"))),
             Number::KeyLen => self.sizes.key = Some(value),
             Number::ValueLen => self.sizes.value = Some(value),
             Number::HeadersCount => self.sizes.headers = Some(value),
@@ -278,13 +298,20 @@ impl<'a> Reader<'a> {
 
     fn headers(&mut self, inner: &[Piece], parsed: &mut Parsed<'a>) -> Result<(), Stop> {
         let count = self.sizes.headers.take().unwrap_or(0);
+        let of_record = std::mem::take(&mut self.sizes);
         for _ in 0..count {
             let mut header = Parsed::default();
-            self.record(inner, &mut header)?;
+            self.record(inner, &mut header, false)?;
             parsed.headers.push((header.key.unwrap_or_default(), header.value));
         }
+        self.sizes = of_record;
         Ok(())
     }
+}
+
+/// The number of up to eight bytes, the highest first. Fewer than eight have no sign, but all bits set are -1.
+fn unsigned<'a>(bytes: impl Iterator<Item = &'a u8> + Clone) -> i64 {
+    if bytes.clone().all(|byte| *byte == u8::MAX) { -1 } else { bytes.fold(0, |number, byte| number << 8 | i64::from(*byte)) }
 }
 
 fn place_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut Parsed<'a>) -> Result<(), Stop> {
@@ -297,9 +324,13 @@ fn place_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut Parse
         }
         Field::Date => {
             let bytes = bytes.unwrap_or_default();
-            let time = std::str::from_utf8(&bytes).ok().and_then(|text| parse_time(text, 0));
+            let time = std::str::from_utf8(&bytes).ok().and_then(|text| match text {
+                // As `%d` shows a record that has no time.
+                "-1" => Some(-1),
+                _ => parse_time(text, jiff::Timestamp::now().as_millisecond()),
+            });
             let bad = || Stop::Bad(format!("{:?} is not a time", String::from_utf8_lossy(&bytes)));
-            parsed.timestamp = Some(time.ok_or_else(bad)?);
+            parsed.timestamp = Some(check_timestamp(time.ok_or_else(bad)?).map_err(Stop::Bad)?);
         }
     }
     Ok(())
@@ -317,7 +348,7 @@ fn header_list<'a>(list: &'a [u8], parsed: &mut Parsed<'a>) -> Result<(), Stop> 
 }
 
 fn decode(bytes: &[u8], coding: Coding) -> Result<Option<Cow<'_, [u8]>>, String> {
-    let shown = || String::from_utf8_lossy(bytes).into_owned();
+    let shown = || String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned();
     match coding {
         Coding::Raw | Coding::Fixed(_) => Ok(Some(Cow::Borrowed(bytes))),
         Coding::Base64 => STANDARD.decode(bytes).map(|bytes| Some(Cow::Owned(bytes))).map_err(|error| format!("{:?}: {error}", shown())),
@@ -413,7 +444,9 @@ fn coding(letter: char, modifier: Option<&str>) -> Result<Coding, String> {
         Some("hex") => Ok(Coding::Hex),
         Some("base64") => Ok(Coding::Base64),
         Some("json") => Ok(Coding::Json),
-        Some(size) => size.parse().map(Coding::Fixed).map_err(|_| format!("unknown modifier {{{size}}} of %{letter}")),
+        Some(size) => {
+            size.parse().ok().filter(|len| 0 < *len).map(Coding::Fixed).ok_or_else(|| format!("unknown modifier {{{size}}} of %{letter}"))
+        }
     }
 }
 
@@ -495,6 +528,7 @@ mod tests {
         check_all(r"%k{hex}:%v{base64}\n", b"6162:eHl6\n", &["ab=xyz"]);
         check_all(r"%k{json} %v{json}\n", b"\"a b\" [1, 2]\n{\"base64\":\"YWI=\"} 3\n", &["a b=[1, 2]", "ab=3"]);
         check_all(r"%v{json};", b"\"a\\nb\";null;{\"x\": 1};", &["a\nb", "~", "{\"x\": 1}"]);
+        check_all(r"%d %v\n", b"-1 x\n", &["x t-1"]);
         check_all(r"%v{3}", b"abcdef", &["abc", "def"]);
         check_all(r"%h %v\n", b"a=1,b=,c x\n", &["x [a=1] [b=] [c=~]"]);
         check_all(r"100%% %v\n", b"100% x\n", &["x"]);
@@ -509,6 +543,28 @@ mod tests {
     }
 
     #[test]
+    fn headers_have_sizes_of_their_own() {
+        check_all(r"%V %H %h{%K:%k%V:%v}%v", b"5 1 1:a1:bhello5 0 world", &["hello [a=b]", "world"]);
+        check_all(r"%K %H %h{%k=%v;}%k%v\n", b"2 1 a=b;kkv\n", &["kk=v [a=b]"]);
+    }
+
+    #[test]
+    fn short_sizes_have_no_sign() {
+        let value = "x".repeat(200);
+        check_all(r"%V{big8}%v", &[&[200][..], value.as_bytes(), &[255]].concat(), &[&value, "~"]);
+        check_all(r"%V{little8}%v", &[&[200][..], value.as_bytes(), &[255]].concat(), &[&value, "~"]);
+    }
+
+    #[test]
+    fn the_last_record_may_lack_its_newline_and_no_more() {
+        check_all(r#""%k","%v"\n"#, b"\"a\",\"1\"\n\"b\",\"2\"", &["a=1", "b=2"]);
+        check_all(r"[%k:%v]\r\n", b"[a:1]\r\n[b:2]", &["a=1", "b=2"]);
+        check_all(r"%V:%v;\n", b"1:a;\n1:b;", &["a", "b"]);
+        check_all(r"%k\n%v\n", b"a\n1\nb\n2", &["a=1", "b=2"]);
+        check_all(r"%v;", b"a;b", &["a", "b"]);
+    }
+
+    #[test]
     fn bad_input() {
         for (format, input, told) in [
             (r"%p %v\n", "x y\n", "not a number"),
@@ -517,6 +573,14 @@ mod tests {
             (r"[%v]\n", "(x)\n", "expected \"[\""),
             (r"%k %v\n", "k", "ends inside"),
             (r"%R%s", "\0\0\0\x09abc", "ends inside"),
+            (r"[%v]\n", "[x", "ends inside"),
+            (r#""%k","%v"\n"#, "\"a\",\"1\"\r\n\"b\",\"2\"\r\n", "ends inside"),
+            (r"%k\n%v\n", "k\n", "ends inside"),
+            (r"%H %h{%k,}", "3 a,", "ends inside"),
+            (r"%V %v\n", "-7 \n", "not a size"),
+            (r"%H %h{%k,}", "-1 ", "not a number of headers"),
+            (r"%T %v\n", "-5 x\n", "not a timestamp"),
+            (r"%d %v\n", "1960-01-01 x\n", "not a timestamp"),
         ] {
             let bad = InputFormat::parse(format).unwrap().step(input.as_bytes(), true).unwrap_err();
             assert!(bad.reason.contains(told), "{format}: {}", bad.reason);
@@ -536,7 +600,7 @@ mod tests {
 
     #[test]
     fn formats_that_cannot_be_read() {
-        for format in ["", "text", "%k%v", "%v%k\n", "%q", "%v{hxe}", "%p{big7}", "%h{%k=%v;}%v", "%H %h{%k}%v", "%", r"\q"] {
+        for format in ["", "text", "%k%v", "%v%k\n", "%q", "%v{hxe}", "%p{big7}", "%h{%k=%v;}%v", "%H %h{%k}%v", "%", r"\q", "%v{0}"] {
             assert!(InputFormat::parse(format).is_err(), "{format}");
         }
     }
