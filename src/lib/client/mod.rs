@@ -23,6 +23,7 @@ mod metadata;
 pub mod peer;
 mod producer;
 pub(crate) mod security;
+mod together;
 
 pub use crate::access::{
     Acl, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter, PatternType, Permission, ResourceKind, Rule,
@@ -49,6 +50,7 @@ pub use internal::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, T
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
 pub use producer::{Deliveries, NO_TIME, NewRecord, Partitioner, Producer, PushError, Setback, Stored, TopicWriter};
 pub use security::SecurityConfig;
+pub use together::{together, try_together};
 
 use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 use crate::wire::api::Request;
@@ -108,6 +110,8 @@ struct SlotState {
     address: String,
     failures: u32,
     not_before: Option<Instant>,
+    /// When the last try failed, and why.
+    failed: Option<(Instant, ClientError)>,
 }
 
 /// The same for calls on which little depends: a person would rather hear of it.
@@ -400,12 +404,17 @@ impl Client {
 impl Slot {
     /// See [`Client::connection`].
     async fn connection(&self, address: String, config: &ClientConfig) -> Result<Arc<Connection>, ClientError> {
+        let asked_at = Instant::now();
         let mut state = self.state.lock().await;
         if state.address != address {
             *state = SlotState { address: address.clone(), ..SlotState::default() };
         }
         if let Some(connection) = state.connection.as_ref().filter(|connection| connection.ended().is_none()) {
             return Ok(Arc::clone(connection));
+        }
+        // A try counts for all who waited for it: with one of its own each, and the rest before that, the last in line would wait for minutes.
+        if let Some((_, error)) = state.failed.as_ref().filter(|(at, _)| asked_at < *at) {
+            return Err(error.again());
         }
         if let Some(wait) = state.not_before.and_then(|at| at.checked_duration_since(Instant::now())) {
             tokio::time::sleep(wait).await;
@@ -421,6 +430,7 @@ impl Slot {
                 state.failures = state.failures.saturating_add(1);
                 state.not_before = Some(Instant::now() + wait);
                 state.connection = None;
+                state.failed = Some((Instant::now(), error.again()));
                 Err(error)
             }
         }
@@ -538,5 +548,16 @@ mod tests {
         let ms = Duration::from_millis;
         let waits: Vec<Duration> = (0..5).map(|attempt| backoff(ms(100), ms(1000), attempt)).collect();
         assert_eq!(waits, [ms(100), ms(200), ms(400), ms(800), ms(1000)]);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_fails_is_not_tried_by_each_who_waits_for_it() {
+        let (slot, config) =
+            (Slot::default(), ClientConfig { reconnect_backoff_max: Duration::from_millis(50), ..ClientConfig::default() });
+        // Nobody can listen there.
+        let tried = together((0..20).map(|_| slot.connection("127.0.0.1:0".to_owned(), &config))).await;
+        assert!(tried.iter().all(|tried| matches!(tried, Err(ClientError::Connect { .. }))), "{tried:?}");
+        // The first try may fail before anybody else has asked.
+        assert!(slot.state.lock().await.failures <= 2);
     }
 }

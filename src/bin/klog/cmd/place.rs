@@ -12,8 +12,13 @@ use crate::text::offsets::Edge;
 
 /// The partitions of a topic, or those of them that were asked for.
 pub fn partitions_of(session: &Session, topic: &str, wanted: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
+    session.wait(ask_partitions(session, topic, wanted))
+}
+
+/// The same for who asks about many topics [`together`](klog::client::together).
+pub async fn ask_partitions(session: &Session, topic: &str, wanted: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
     let name = TopicName::new(topic)?;
-    let info = session.wait(session.client.topic_now(&name, false))?;
+    let info = session.client.topic_now(&name, false).await?;
     let tp = |partition: PartitionIndex| TopicPartition { topic: name.clone(), partition };
     let Some(wanted) = wanted else { return Ok(info.partitions.iter().map(|partition| tp(partition.index)).collect()) };
     let mut tps = Vec::new();

@@ -145,40 +145,44 @@ impl Admin {
         resources: &[ConfigResource],
         documentation: bool,
     ) -> Result<Each<ConfigResource, Vec<ConfigEntry>>, ClientError> {
-        let mut each = Vec::new();
-        for resource in resources {
-            let request = DescribeConfigsRequest {
-                resources: vec![RequestResource {
-                    resource_type: resource.wire(),
-                    resource_name: resource.name.clone(),
-                    configuration_keys: None,
-                }],
-                include_synonyms: true,
-                include_documentation: documentation,
-            };
-            let response = self
-                .client
-                .retry("DescribeConfigs", async || match resource.home() {
-                    Some(broker) => self.client.call(broker, &request).await,
-                    None => self.client.call_any(&request).await,
-                })
-                .await?;
-            let described = match response.results.into_iter().next() {
-                None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
-                Some(result) => ClientError::check(|| subject(resource), result.error_code, result.error_message).map(|()| {
-                    let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
-                    entries.sort_by(|a, b| a.name.cmp(&b.name));
-                    entries
-                }),
-            };
-            each.push((resource.clone(), described));
-        }
-        Ok(each)
+        crate::client::try_together(resources.iter().map(|resource| self.describe_resource(resource, documentation))).await
+    }
+
+    async fn describe_resource(
+        &self,
+        resource: &ConfigResource,
+        documentation: bool,
+    ) -> Result<(ConfigResource, Result<Vec<ConfigEntry>, ClientError>), ClientError> {
+        let request = DescribeConfigsRequest {
+            resources: vec![RequestResource {
+                resource_type: resource.wire(),
+                resource_name: resource.name.clone(),
+                configuration_keys: None,
+            }],
+            include_synonyms: true,
+            include_documentation: documentation,
+        };
+        let response = self
+            .client
+            .retry("DescribeConfigs", async || match resource.home() {
+                Some(broker) => self.client.call(broker, &request).await,
+                None => self.client.call_any(&request).await,
+            })
+            .await?;
+        let described = match response.results.into_iter().next() {
+            None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
+            Some(result) => ClientError::check(|| subject(resource), result.error_code, result.error_message).map(|()| {
+                let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
+                entries.sort_by(|a, b| a.name.cmp(&b.name));
+                entries
+            }),
+        };
+        Ok((resource.clone(), described))
     }
 
     /// The same of one resource, whose refusal is the error.
     pub async fn configs_of(&self, resource: ConfigResource, documentation: bool) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_configs(&[resource], documentation).await?.pop().map_or(Ok(Vec::new()), |(_, entries)| entries)
+        self.describe_resource(&resource, documentation).await?.1
     }
 
     /// Changes settings of one resource, all or none; `validate_only` only checks.

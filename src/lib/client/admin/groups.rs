@@ -10,7 +10,7 @@ use super::offsets::known_partition;
 use super::{Admin, ClientError, Each, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
-use crate::client::{Client, Topics};
+use crate::client::{Client, Topics, together};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
@@ -319,11 +319,9 @@ impl Admin {
 
     /// Groups and their members. A group that does not exist has the state `Dead`.
     pub async fn describe_groups(&self, groups: &[String]) -> Result<Each<String, GroupInfo>, ClientError> {
-        let mut each = Vec::new();
-        for group in groups {
-            each.push((group.clone(), self.describe_group(group).await));
-        }
-        Ok(each)
+        // By number: with a closure over references the compiler cannot see that this may be sent to another thread.
+        let described = together((0..groups.len()).map(|at| self.describe_group(&groups[at]))).await;
+        Ok(groups.iter().cloned().zip(described).collect())
     }
 
     pub(crate) async fn describe_group(&self, group: &str) -> Result<GroupInfo, ClientError> {
@@ -429,16 +427,15 @@ impl Admin {
 
     /// Deletes groups that have no members.
     pub async fn delete_groups(&self, groups: &[String]) -> Result<Each<String, ()>, ClientError> {
-        let mut each = Vec::new();
-        for group in groups {
+        let delete = async |group: &String| {
             let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
             let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| r.results.first().map_or(0, |g| g.error_code);
             let (of, unsure) = (Coordinated::Group(group.clone()), AtomicBool::new(false));
             let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
             let done = done.and_then(|response| ClientError::check(|| subject(group), code(&response), None));
-            each.push((group.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::GroupIdNotFound)));
-        }
-        Ok(each)
+            (group.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::GroupIdNotFound))
+        };
+        Ok(together(groups.iter().map(delete)).await)
     }
 
     /// Forgets what a group committed for partitions of topics that it does not read now.

@@ -125,11 +125,7 @@ impl Admin {
 
     /// Transactional ids with their open transactions.
     pub async fn describe_transactions(&self, ids: &[String]) -> Result<Each<String, TransactionInfo>, ClientError> {
-        let mut each = Vec::new();
-        for id in ids {
-            each.push((id.clone(), self.describe_transaction(id).await));
-        }
-        Ok(each)
+        Ok(crate::client::together(ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await))).await)
     }
 
     async fn describe_transaction(&self, id: &str) -> Result<TransactionInfo, ClientError> {

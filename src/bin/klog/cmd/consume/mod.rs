@@ -18,7 +18,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics};
+use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::cmd::place;
@@ -121,9 +121,7 @@ fn wanted(options: &Options) -> anyhow::Result<Wanted> {
 /// The topics to read; with patterns, those that there are now.
 fn topics(session: &Session, options: &Options, wanted: &Wanted) -> anyhow::Result<Vec<TopicName>> {
     if let Wanted::Named(names) = wanted {
-        for name in names {
-            session.wait(session.client.topic_now(name, false))?;
-        }
+        session.wait(try_together(names.iter().map(|name| session.client.topic_now(name, false))))?;
         return Ok(names.clone());
     }
     let cluster = session.wait(session.client.metadata(Topics::All))?;
@@ -138,10 +136,7 @@ fn topics(session: &Session, options: &Options, wanted: &Wanted) -> anyhow::Resu
 /// What is read of these topics. A topic that is named has to have the partitions that are; of those that fit a pattern, one has to.
 fn partitions(session: &Session, options: &Options, topics: &[TopicName]) -> anyhow::Result<Vec<TopicPartition>> {
     let named = options.partitions.as_ref().filter(|_| !options.regex);
-    let mut tps = Vec::new();
-    for topic in topics {
-        tps.extend(place::partitions_of(session, topic.as_str(), named)?);
-    }
+    let mut tps = session.wait(try_together(topics.iter().map(|topic| place::ask_partitions(session, topic.as_str(), named))))?.concat();
     if let Some(wanted) = &options.partitions {
         tps.retain(|tp| wanted.contains(&tp.partition.get()));
         if tps.is_empty() {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind};
+use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind, together};
 use klog::types::{Offset, TopicPartition};
 
 use super::{GROUP, Mirror, Missing, Settled, is_gone};
@@ -29,12 +29,14 @@ impl Mirror {
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
-        for (group, kind) in all.iter().filter(|(group, _)| fits(group)) {
+        let wanted = || all.iter().filter(|(group, _)| fits(group));
+        let positions = self.from.wait(together(wanted().map(|(group, _)| theirs.group_offsets(group, Some(&tps)))));
+        for ((group, kind), committed) in wanted().zip(positions) {
             if *kind == GroupKind::Share {
                 self.miss(Missing::Group(group.clone()), share_group(group));
                 continue;
             }
-            let mut committed = self.from.wait(theirs.group_offsets(group, Some(&tps)))?;
+            let mut committed = committed?;
             if committed.is_empty() {
                 continue;
             }

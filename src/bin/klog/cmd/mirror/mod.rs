@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics};
+use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use serde_json::json;
 
@@ -156,12 +156,12 @@ struct Begin {
 impl Mirror {
     fn show(&self, topics: &[TopicInfo], target: &Cluster) -> anyhow::Result<()> {
         let mut report = Report::new(self.talk, "topics", &["topic", "partitions", "records", "target"]);
-        for topic in topics {
-            let tps = place::partitions_of(&self.from, topic.name.as_str(), None)?;
-            let mut ends = Ends::read(&self.from, &tps)?;
-            if let Some((_, error)) = ends.failed.pop() {
-                return Err(error.into());
-            }
+        let each = self.from.wait(try_together(topics.iter().map(|topic| place::ask_partitions(&self.from, topic.name.as_str(), None))))?;
+        let mut ends = Ends::read(&self.from, &each.concat())?;
+        if let Some((_, error)) = ends.failed.pop() {
+            return Err(error.into());
+        }
+        for (topic, tps) in topics.iter().zip(each) {
             let records: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
             let there = if target.topics.contains_key(&topic.name) { "is there" } else { "would be made" };
             let row = vec![topic.name.to_string(), topic.partitions.len().to_string(), records.to_string(), there.to_owned()];
@@ -205,10 +205,14 @@ impl Mirror {
     fn begin(&self, topics: &[TopicInfo], read: &BTreeSet<TopicPartition>, follow: bool) -> anyhow::Result<Begin> {
         let mut tps = Vec::new();
         let mut gone = BTreeSet::new();
-        for topic in topics {
-            match place::partitions_of(&self.from, topic.name.as_str(), None) {
-                Err(error) if is_gone(&error) => drop(gone.insert(topic.name.clone())),
-                found => tps.extend(found?),
+        let ask = async |topic: &TopicInfo| match place::ask_partitions(&self.from, topic.name.as_str(), None).await {
+            Err(error) if is_gone(&error) => Ok(None),
+            found => found.map(Some),
+        };
+        for (topic, found) in topics.iter().zip(self.from.wait(try_together(topics.iter().map(ask)))?) {
+            match found {
+                None => drop(gone.insert(topic.name.clone())),
+                Some(found) => tps.extend(found),
             }
         }
         tps.retain(|tp| !read.contains(tp));

@@ -4,17 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use klog::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Isolation, OffsetSpec, TopicInfo, Topics};
+use klog::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Isolation, OffsetSpec, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, Status};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use regex::Regex;
-use tokio::task::JoinSet;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
 use crate::cmd::group::lag_of;
-
-/// So many groups are asked for at once.
-const GROUPS_AT_ONCE: usize = 32;
 
 /// Which topics are looked at.
 #[derive(Debug, Default)]
@@ -68,18 +64,8 @@ impl Looker {
             }
             Err(error) => look.problems.push(format!("groups: {error}")),
         }
-        let (mut found, mut left) = (BTreeMap::new(), self.groups.iter().cloned());
-        loop {
-            let asked: Vec<String> = left.by_ref().take(GROUPS_AT_ONCE).collect();
-            if asked.is_empty() {
-                break;
-            }
-            let mut answers = JoinSet::new();
-            for group in asked {
-                answers.spawn(describe(self.client.admin(), group));
-            }
-            found.extend(answers.join_all().await);
-        }
+        let admin = self.client.admin();
+        let found = together(self.groups.clone().into_iter().map(|group| describe(&admin, group))).await;
         match lags(&self.client, found).await {
             Ok(groups) => look.groups = groups,
             Err(error) => look.problems.push(format!("lag: {error}")),
@@ -185,16 +171,16 @@ struct Said {
     committed: Option<BTreeMap<TopicPartition, CommittedOffset>>,
 }
 
-async fn describe(admin: Admin, group: String) -> (String, Said) {
+async fn describe(admin: &Admin, group: String) -> (String, Said) {
     let names = [group.clone()];
     let (info, committed) = tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
     let info = info.ok().and_then(|each| each.into_iter().next()).and_then(|(_, info)| info.ok());
     (group, Said { info, committed: committed.ok() })
 }
 
-async fn lags(client: &Client, groups: BTreeMap<String, Said>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
+async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
     let cluster = client.cluster();
-    let committed = groups.values().flat_map(|said| said.committed.iter().flatten());
+    let committed = groups.iter().flat_map(|(_, said)| said.committed.iter().flatten());
     let led = committed.map(|(tp, _)| tp).filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some()));
     let tps: Vec<TopicPartition> = led.collect::<BTreeSet<_>>().into_iter().cloned().collect();
     let ends = ends(&client.admin(), &tps, Isolation::ReadCommitted).await?;
@@ -204,6 +190,9 @@ async fn lags(client: &Client, groups: BTreeMap<String, Said>) -> Result<BTreeMa
             let (lag, position) = sums.unwrap_or((0, 0));
             Some((lag + lag_of(*start, *end, committed), position + committed.get()))
         });
+        // A sum that leaves a partition out would look like a smaller lag.
+        let is_untold = |tp| cluster.partition(tp).is_some() && !ends.contains_key(tp);
+        let sums = sums.filter(|_| !said.committed.iter().flatten().any(|(tp, _)| is_untold(tp)));
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::ErrorCode;
 use klog::client::NewTopic;
+use klog::client::{ErrorCode, together};
 use klog::types::TopicName;
 use serde_json::json;
 
@@ -34,15 +34,17 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
     let session = Session::open(matches, talk)?;
     let mut report = Report::new(talk, "topics", &["topic", "partitions", "replicas", "result"]);
-    for (name, outcome) in session.wait(session.client.admin().create_topics(&topics, dry))? {
+    let outcomes = session.wait(session.client.admin().create_topics(&topics, dry))?;
+    // The next command shall find them, whichever broker it asks. A broker that is slow to learn of one makes no failure.
+    let made = outcomes.iter().filter(|(_, outcome)| outcome.is_ok() && !dry).filter_map(|(name, _)| TopicName::new(name).ok());
+    session.wait(together(made.map(async |name| {
+        if let Err(error) = session.client.topic_made(&name, 1).await {
+            talk.warn(format!("{name} was created, but is not ready yet: {error}"));
+        }
+    })));
+    for (name, outcome) in outcomes {
         match outcome {
             Ok(topic) => {
-                // The next command shall find it, whichever broker it asks. A broker that is slow to learn of it makes no failure.
-                if let Some(Err(error)) =
-                    TopicName::new(&name).ok().filter(|_| !dry).map(|name| session.wait(session.client.topic_made(&name, 1)))
-                {
-                    talk.warn(format!("{name} was created, but is not ready yet: {error}"));
-                }
                 let result = if dry { "could be created" } else { "created" };
                 let row = vec![name.clone(), or_dash(topic.partitions), or_dash(topic.replicas), result.to_owned()];
                 let id = topic.id.map(|id| id.to_string());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::{Isolation, ListedOffset, OffsetSpec};
+use klog::client::{Isolation, ListedOffset, OffsetSpec, together};
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde_json::json;
 
@@ -36,31 +36,28 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let mut report =
         Report::new(talk, "partitions", &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"]);
-    for topic in names(matches, "topic") {
-        let tps = match place::partitions_of(&session, topic, partitions.as_ref()) {
-            Ok(tps) => tps,
-            Err(error) => {
-                report.fail(json!({ "topic": topic }), error);
-                continue;
-            }
-        };
-        let ends = Ends::read_as(&session, &tps, isolation)?;
-        // Who did not say where it ends was waited for already.
-        let newest = newest(&session, ends.partitions())?;
-        let mut asked: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
-        for (given, edge) in &edges {
-            let found = place::resolve(&session, *edge, &ends)?;
-            asked.push(((*given).to_owned(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect()));
+    let topics = names(matches, "topic");
+    let found = session.wait(together(topics.iter().map(|topic| place::ask_partitions(&session, topic, partitions.as_ref()))));
+    let all: Vec<TopicPartition> = found.iter().flatten().flatten().cloned().collect();
+    let mut ends = Ends::read_as(&session, &all, isolation)?;
+    // Who did not say where it ends was waited for already.
+    let newest = newest(&session, ends.partitions())?;
+    let mut asked: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
+    for (given, edge) in &edges {
+        let found = place::resolve(&session, *edge, &ends)?;
+        asked.push(((*given).to_owned(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect()));
+    }
+    if let Some(epoch) = epoch {
+        asked.push((format!("end of epoch {epoch}"), ends_of(&session, &all, epoch)?));
+    }
+    for (topic, tps) in topics.iter().zip(found) {
+        match tps {
+            Ok(tps) => tps.iter().for_each(|tp| add(&mut report, tp, &ends, newest.get(tp), &asked)),
+            Err(error) => report.fail(json!({ "topic": topic }), error),
         }
-        if let Some(epoch) = epoch {
-            asked.push((format!("end of epoch {epoch}"), ends_of(&session, &tps, epoch)?));
-        }
-        for tp in &tps {
-            add(&mut report, tp, &ends, newest.get(tp), &asked);
-        }
-        for (tp, error) in ends.failed {
-            report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error);
-        }
+    }
+    for (tp, error) in ends.failed.drain(..) {
+        report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error);
     }
     report.finish()
 }
