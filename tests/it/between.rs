@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
 use klog::wire::api::{ApiKey, Request};
@@ -13,8 +13,8 @@ use klog::wire::header::{RequestHeader, encode_request, write_response_header};
 
 use crate::support::Node;
 
-/// Gets the request, which it may change (an empty one ends the connection), and what runs `klog` at the node.
-type Event = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send>;
+/// Gets the request, which it may change (an empty one ends the connection), what runs `klog` at the node, and the client's connection.
+type Event = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str]), &TcpStream) + Send>;
 
 /// What is still to happen, in this order.
 type Events = Mutex<Vec<(ApiKey, Event)>>;
@@ -64,7 +64,14 @@ impl Watched {
 
     /// Happens when the next request of this kind is on its way, and after what was to happen before.
     pub fn before(&self, api: ApiKey, event: impl FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send + 'static) {
-        self.events.lock().unwrap().push((api, Box::new(event)));
+        self.events.lock().unwrap().push((api, Box::new(|request, klog, _| event(request, klog))));
+    }
+
+    /// The next request of this kind is held back until its connection brings more, or ends. Tells whether it brought more.
+    pub fn holds(&self, api: ApiKey) -> mpsc::Receiver<bool> {
+        let (tell, told) = mpsc::channel();
+        self.events.lock().unwrap().push((api, Box::new(move |_, _, near| _ = tell.send(near.peek(&mut [0]).is_ok_and(|len| len == 1)))));
+        told
     }
 
     /// The node does what the next request of this kind asks, and the connection ends without the answer.
@@ -139,10 +146,11 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, said: &Say
         let event = is_next.then(|| waiting.remove(0));
         drop(waiting);
         if let Some((_, event)) = event {
-            event(&mut request, &|words: &[&str]| {
+            let klog = |words: &[&str]| {
                 let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
                 assert!(command.args(["-b", to]).args(words).stdout(Stdio::null()).status().unwrap().success(), "{words:?}");
-            });
+            };
+            event(&mut request, &klog, &near);
         }
         if request.is_empty() || is_cut.load(Ordering::Relaxed) {
             return Ok(());

@@ -4,6 +4,7 @@ use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
 use klog::wire::api::k03_metadata::MetadataRequest;
+use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, ResponseGroup as FetchedGroup};
 use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic};
 use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult};
 use klog::wire::api::k44_incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource};
@@ -13,6 +14,7 @@ use klog::wire::error::ErrorCode;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
+use crate::raw::Raw;
 use crate::support::Node;
 
 /// Exit code and stderr of `klog` with these words, which reaches the node by the watched way.
@@ -66,6 +68,25 @@ fn a_topic_whose_settings_are_not_told_is_not_called_healthy() {
         let ended = through(&watched, &format!("topic describe {words}"), b"");
         assert_eq!((ended.0, ended.1.contains("settings are not known")), (Some(code), is_told), "{words}: {ended:?}");
     }
+}
+
+#[test]
+fn a_lag_that_is_not_told_is_neither_left_out_in_silence_nor_a_smaller_one() {
+    let watched = Watched::start();
+    ["a", "b"].iter().for_each(|topic| _ = ok(&watched.node, &["produce", topic], b"x\n"));
+    ok(&watched.node, &["group", "reset", "g", "-t", "a", "-t", "b", "--to", "earliest", "-y"], b"");
+    let groups = vec![FetchedGroup { error_code: ErrorCode::GroupAuthorizationFailed.code(), ..Default::default() }];
+    watched.answers_next::<OffsetFetchRequest>(1, OffsetFetchResponse { groups, ..Default::default() });
+    let ended = through(&watched, "group list", b"");
+    assert!(ended.0 == Some(1) && ended.1.contains("GROUP_AUTHORIZATION_FAILED"), "{ended:?}");
+
+    let mut described = Raw::connect(watched.node.address()).unwrap().call(12, &MetadataRequest { topics: None, ..Default::default() });
+    let refused = described.topics.iter_mut().find(|topic| topic.name.as_deref() == Some("b")).unwrap();
+    refused.error_code = ErrorCode::TopicAuthorizationFailed.code();
+    watched.answers::<MetadataRequest>(described);
+    let listed = klog(&watched.node, &["group", "list", "g", "--json"], b"");
+    let (shown, said) = (String::from_utf8_lossy(&listed.stdout), String::from_utf8_lossy(&listed.stderr));
+    assert!(shown.contains(r#""lag":null"#) && said.contains("TOPIC_AUTHORIZATION_FAILED"), "{shown} {said}");
 }
 
 #[test]

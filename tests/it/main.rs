@@ -8,6 +8,7 @@ mod api_versions;
 mod between;
 mod broker;
 mod cli_consume;
+mod cli_far;
 mod cli_follow;
 mod cli_group;
 mod cli_log;

@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{CommittedOffset, GroupInfo, GroupMember};
+use klog::client::GroupMember;
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{DEAD, Lags, find, unknown};
+use super::{Described, Lags, described, find};
 use crate::output::{Talk, is_abandoned};
 use crate::report::{Report, or_dash};
 use crate::session::Session;
@@ -36,30 +36,19 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
 }
 
-struct Described {
-    info: GroupInfo,
-    committed: BTreeMap<TopicPartition, CommittedOffset>,
-}
-
 fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (groups, missing) = find(session, matches)?;
-    let admin = session.client.admin();
     const HEADERS: &[&str] = &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
     let mut report = Report::new(talk, "groups", HEADERS);
     let (mut found, mut failed) = (Vec::new(), Vec::new());
-    for (name, info) in session.wait(admin.describe_groups(&groups))? {
-        let committed = session.wait(admin.group_offsets(&name, None));
-        match (info, committed) {
-            (Ok(info), Ok(committed)) if info.state == DEAD && committed.is_empty() => {
-                let failure = unknown(&name);
-                failed.push((name, failure.into()));
-            }
-            (Ok(info), Ok(committed)) => found.push(Described { info, committed }),
-            (Err(error), _) | (Ok(_), Err(error)) => failed.push((name, anyhow::Error::from(error))),
+    for (name, group) in described(session, &groups)? {
+        match group {
+            Ok(group) => found.push(group),
+            Err(error) => failed.push((name, error)),
         }
     }
     let tps: BTreeSet<TopicPartition> = found.iter().flat_map(partitions).collect();
-    let lags = Lags::read(session, &tps)?;
+    let lags = Lags::read(session, &tps, talk)?;
     for group in &found {
         add(&mut report, group, &lags, talk.json);
     }

@@ -1,13 +1,12 @@
 //! `klog group list`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use clap::ArgMatches;
-use klog::client::CommittedOffset;
 use klog::types::TopicPartition;
 use serde_json::json;
 
-use super::{DEAD, Lags, find, unknown};
+use super::{Described, Lags, described, find};
 use crate::cmd::topic::names;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
@@ -25,25 +24,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         missing.into_iter().for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
         return report.finish();
     }
-    let admin = session.client.admin();
-    let described = session.wait(admin.describe_groups(&groups))?;
-    let mut committed: BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>> = BTreeMap::new();
-    for group in &groups {
-        if let Ok(offsets) = session.wait(admin.group_offsets(group, None)) {
-            committed.insert(group.clone(), offsets);
-        }
-    }
-    let tps: BTreeSet<TopicPartition> = committed.values().flat_map(BTreeMap::keys).cloned().collect();
-    let lags = Lags::read(&session, &tps)?;
+    let described = described(&session, &groups)?;
+    let shown = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
+    let tps: BTreeSet<TopicPartition> = shown.flat_map(|group| group.committed.keys()).cloned().collect();
+    let lags = Lags::read(&session, &tps, talk)?;
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
     let mut report = Report::new(talk, "groups", if names_only { &headers[..1] } else { headers });
-    for (name, info) in described {
-        let info = match info {
-            Ok(info) if info.state == DEAD && committed.get(&name).is_none_or(BTreeMap::is_empty) => {
-                report.fail(json!({ "group": name }), unknown(&name));
-                continue;
-            }
-            Ok(info) => info,
+    for (name, group) in described {
+        let Described { info, committed } = match group {
+            Ok(group) => group,
             Err(error) => {
                 report.fail(json!({ "group": name }), error);
                 continue;
@@ -53,7 +42,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             report.add(vec![name.clone()], json!({ "group": name }));
             continue;
         }
-        let lag = committed.get(&name).and_then(|offsets| lags.total(offsets));
+        let lag = lags.total(&committed);
         let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
         let of_whom = if info.is_of_consumers() { String::new() } else { format!("{}/", info.protocol_type) };

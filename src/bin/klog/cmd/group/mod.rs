@@ -9,12 +9,14 @@ pub mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, GroupKind, GroupListing, Isolation};
+use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 use crate::cmd::place::Ends;
 use crate::cmd::topic::{Missing, names, patterns};
 use crate::exit::{Failure, of_client};
+use crate::output::Talk;
+use crate::report::count_of;
 use crate::session::Session;
 
 /// The state of a group that does not exist.
@@ -79,6 +81,26 @@ pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<Stri
     Ok((found, missing))
 }
 
+/// A group that is there, and what it has committed.
+struct Described {
+    info: GroupInfo,
+    committed: BTreeMap<TopicPartition, CommittedOffset>,
+}
+
+/// Each of these groups, or why not.
+fn described(session: &Session, groups: &[String]) -> Result<Vec<(String, anyhow::Result<Described>)>, ClientError> {
+    let admin = session.client.admin();
+    let with_positions = async |(name, info): (String, Result<GroupInfo, ClientError>)| {
+        let described = async {
+            let (info, committed) = (info?, admin.group_offsets(&name, None).await?);
+            if info.state == DEAD && committed.is_empty() { Err(unknown(&name).into()) } else { Ok(Described { info, committed }) }
+        };
+        (name.clone(), described.await)
+    };
+    let infos = session.wait(admin.describe_groups(groups))?;
+    Ok(session.wait(together(infos.into_iter().map(with_positions))))
+}
+
 /// How far partitions are behind. One whose topic is gone, or whose leader does not answer, is not known; the others are.
 #[derive(Debug, Default)]
 pub struct Lags {
@@ -88,8 +110,8 @@ pub struct Lags {
 }
 
 impl Lags {
-    /// Asks for the ends of all partitions at once.
-    pub fn read(session: &Session, tps: &BTreeSet<TopicPartition>) -> Result<Lags, ClientError> {
+    /// Asks for the ends of all partitions at once, and says why where some are not told.
+    pub fn read(session: &Session, tps: &BTreeSet<TopicPartition>, talk: Talk) -> Result<Lags, ClientError> {
         let topics: BTreeSet<&TopicName> = tps.iter().map(|tp| &tp.topic).collect();
         let names: Vec<TopicName> = topics.into_iter().cloned().collect();
         if names.is_empty() {
@@ -100,7 +122,18 @@ impl Lags {
         let there: Vec<TopicPartition> =
             tps.iter().filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some())).cloned().collect();
         let ends = Ends::read_as(session, &there, Isolation::ReadCommitted)?;
-        let untold = tps.iter().filter(|tp| cluster.partition(tp).is_some() && ends.of(tp).is_none()).cloned().collect();
+        let refusal =
+            |tp: &TopicPartition| cluster.failed.get(tp.topic.as_str()).filter(|code| **code != ErrorCode::UnknownTopicOrPartition);
+        let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || refusal(tp).is_some();
+        let untold: BTreeSet<TopicPartition> = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
+        if let Some(tp) = untold.first() {
+            let why = match (ends.failed.iter().find(|(failed, _)| failed == tp), refusal(tp)) {
+                (Some((_, error)), _) => error.to_string(),
+                (None, Some(code)) => ClientError::broker(tp.to_string(), *code, None).to_string(),
+                (None, None) => ClientError::NoLeader { tp: tp.clone() }.to_string(),
+            };
+            talk.warn(format!("the lag in {} is not known: {why}", count_of(untold.len() as u64, "partition")));
+        }
         Ok(Lags { ends, untold })
     }
 
