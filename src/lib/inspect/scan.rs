@@ -14,8 +14,6 @@ use crate::wire::records::{BatchHeader, BatchView, Compression, Record, RecordEr
 const CHUNK_BYTES: usize = 1 << 20;
 /// Where the magic byte of a batch is.
 const MAGIC_AT: usize = 16;
-/// Where a batch says how many bytes of it follow.
-const LENGTH_AT: std::ops::Range<usize> = 8..12;
 const MAGIC: u8 = 2;
 /// The header of a batch.
 const HEADER_BYTES: usize = 61;
@@ -201,7 +199,7 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
         return Ok(Some(said_end));
     }
     let is_next = BatchHeader::read(bytes.at(first, HEADER_BYTES)?).is_ok_and(|next| follows(&next));
-    if first < said_end && !is_next && is_edge(bytes, said_end, &damaged)? && !is_whole_before(bytes, position, first)? {
+    if first < said_end && !is_next && is_edge(bytes, said_end, &damaged)? && !batches_reach(bytes, first, said_end, last_offset)? {
         return first_batch_from(bytes, said_end, last_offset);
     }
     if said_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
@@ -222,22 +220,32 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     Ok(found)
 }
 
-/// Whether a batch may end there: with the file, before zeros, or before the header of a later one.
+/// Whether a batch may end there: with the file, or before the header of a later one. Zeros say nothing: most wrong lengths lead into the room
+/// behind a log.
 fn is_edge(bytes: &mut Bytes, position: u64, batch: &BatchHeader) -> io::Result<bool> {
     if bytes.file_len <= position {
         return Ok(bytes.file_len == position);
     }
-    let behind = bytes.at(position, HEADER_BYTES)?;
-    Ok(behind.iter().all(|byte| *byte == 0) || BatchHeader::read(behind).is_ok_and(|next| batch.last_offset() < next.base_offset))
+    Ok(BatchHeader::read(bytes.at(position, HEADER_BYTES)?).is_ok_and(|next| batch.last_offset() < next.base_offset))
 }
 
-/// Whether the batch at `position` has its checksum if it is taken to end at `end`: then its length is all that is wrong with it.
-fn is_whole_before(bytes: &mut Bytes, position: u64, end: u64) -> io::Result<bool> {
-    let mut batch = bytes.at(position, usize::try_from(end - position).map_err(io::Error::other)?)?.to_vec();
-    let length = i32::try_from(batch.len().saturating_sub(LENGTH_AT.end)).map_err(io::Error::other)?;
-    let Some(place) = batch.get_mut(LENGTH_AT) else { return Ok(false) };
-    place.copy_from_slice(&length.to_be_bytes());
-    Ok(BatchView::first(&batch).is_ok_and(|view| view.check_crc().is_ok()))
+/// Whether the batches from `first` on go right up to `end`. Those in a record's value cannot: the count of its headers follows them.
+fn batches_reach(bytes: &mut Bytes, first: u64, end: u64, last_offset: i64) -> io::Result<bool> {
+    let mut found = Some(first);
+    while let Some(place) = found.filter(|place| *place < end) {
+        let mut behind = place;
+        // Damaged ones count too, as far as they say how long they are.
+        while behind < end
+            && let Ok(header) = BatchHeader::read(bytes.at(behind, HEADER_BYTES)?)
+        {
+            behind += header.total_len() as u64;
+        }
+        if end <= behind {
+            return Ok(true);
+        }
+        found = first_batch_from(bytes, behind + 1, last_offset)?;
+    }
+    Ok(false)
 }
 
 /// Where the first whole batch from there on begins.
@@ -383,7 +391,6 @@ mod tests {
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
             check(&[&a, &damaged, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len()), "batch 3"]);
             check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
-            check(&[&a, &damaged, &[0; 500]], &["batch 0", &format!("damage {} at end", outer.len() + 500)]);
             let mut next = c.clone();
             next[HEADER_BYTES] ^= 1;
             check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
@@ -407,6 +414,10 @@ mod tests {
             let mut long = batch(1, "b");
             let said = u32::try_from(long.len() + c.len() - 12).expect("small");
             long[8..12].copy_from_slice(&said.to_be_bytes());
+            assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
+            long[HEADER_BYTES] ^= 1;
+            assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
+            long[10] ^= 1;
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
         }
     }
