@@ -321,6 +321,7 @@ fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_l
     place.cluster("start 1 2").good();
     until("it has a leader", LONG, || words(&place, "topic describe --health offline --no-headers").stdout.is_empty().then_some(()));
     assert_eq!(words(&place, "consume t -e").good().stdout, "");
+    until("it is told", LONG, || place.cluster("logs").good().stdout.contains("wait no longer for node 3").then_some(()));
 }
 
 #[test]

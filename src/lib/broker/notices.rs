@@ -26,6 +26,8 @@ pub(super) enum Notice {
     SetAside { folder: PathBuf },
     #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]
     Outdated { folder: PathBuf },
+    #[error("partitions that are empty here after a power cut wait no longer for node {heir}: it will throw away what it has of them")]
+    GaveUp { heir: BrokerId },
     #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
     Unregistered,
     #[error("node {id} at {address} and this one do not work together: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]

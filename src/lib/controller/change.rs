@@ -183,19 +183,25 @@ impl<'a> Next<'a> {
     /// The node holds nothing, and has waited in vain for the one to whom the last leader gave way: the best of those that are there leads.
     /// A last leader that may have records is waited for on.
     pub(super) fn waiting_no_more(mut self, id: BrokerId, electorate: &Electorate<'_>) -> Next<'a> {
-        let to = &self.to;
-        let gave_way = to.left.first().is_some_and(|last| to.emptied.contains(last)) && !to.last_known_elr.is_empty();
-        if gave_way && to.isr.is_empty() && to.elr.is_empty() {
+        if self.now.awaited_heir().is_some() && self.to.elr.is_empty() {
             let best = self.heirs().find(|other| electorate.active.contains(other)).unwrap_or(id);
-            self.to.emptied.retain(|other| *other != best);
-            self.to.last_known_elr = vec![best];
+            self.name_heir(best);
         }
         self
     }
 
+    fn name_heir(&mut self, id: BrokerId) {
+        self.to.emptied.retain(|other| *other != id);
+        self.to.last_known_elr = vec![id];
+    }
+
     /// The replicas that are not known to have lost records, those first that were in sync last.
     fn heirs(&self) -> impl Iterator<Item = BrokerId> {
-        self.to.left.iter().chain(&self.to.replicas).copied().filter(|id| !self.to.emptied.contains(id))
+        self.by_last_in_sync().filter(|id| !self.to.emptied.contains(id))
+    }
+
+    fn by_last_in_sync(&self) -> impl Iterator<Item = BrokerId> {
+        self.to.left.iter().chain(&self.to.replicas).copied().filter(|id| self.to.replicas.contains(id))
     }
 
     /// The node is none any more, and in the ISR only where it is the last.
@@ -283,6 +289,11 @@ impl<'a> Next<'a> {
             to.last_known_elr = vec![*last];
         }
         to.last_known_elr.retain(|id| to.replicas.contains(id) && !to.emptied.contains(id));
+        // An heir that drops out leaves its place to the next, or to who gave way.
+        if to.last_known_elr.is_empty() && self.now.awaited_heir().is_some() {
+            let next = self.heirs().chain(self.by_last_in_sync()).next();
+            next.into_iter().for_each(|next| self.name_heir(next));
+        }
     }
 
     fn settle_leader(&mut self, electorate: &Electorate<'_>, rules: ElectionRules) {

@@ -78,6 +78,12 @@ pub struct Partition {
 }
 
 impl Partition {
+    /// Who is to lead in place of a last leader that holds nothing, while it does not yet.
+    pub fn awaited_heir(&self) -> Option<BrokerId> {
+        let gave_way = self.isr.is_empty() && self.left.first().is_some_and(|last| self.emptied.contains(last));
+        self.last_known_elr.first().copied().filter(|_| gave_way)
+    }
+
     /// The same under the next partition epoch.
     pub(super) fn confirmed(&self) -> Partition {
         let partition_epoch = self.partition_epoch.checked_add(1).expect("no partition changes 2^31 times");

@@ -1,6 +1,7 @@
 //! How this node comes into the cluster and leaves it: registered, caught up, opened, unfenced; then reporting; at last giving its leaders away.
 //! Owns the order of these; must never decide who leads.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -9,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::controller::{BrokerLife, Command, Logs, Registration, Reply};
+use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
@@ -103,19 +104,26 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
 /// never had a record.
 async fn give_up_waiting(node: Arc<Node>, life: BrokerLife, registration: Registration) {
     let Logs::Bare(bare) = &registration.logs else { return };
-    loop {
-        tokio::time::sleep(Duration::from_millis(node.settings().broker_session_ms) * HEIR_SESSIONS_MAX).await;
+    // For whom each of them waits, and how often it was seen to since.
+    let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> = bare.iter().map(|log| (*log, None)).collect();
+    while !waits.is_empty() {
         let image = node.image();
-        let is_awaited = |(topic, index): &(TopicId, PartitionIndex)| {
-            let partition = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
-            partition.is_some_and(|now| now.leader.is_none() && now.emptied.contains(&life.broker))
-        };
-        let awaited: Vec<_> = bare.iter().copied().filter(is_awaited).collect();
-        let Some(broker) = image.broker(life.broker).filter(|broker| broker.epoch == life.epoch && !awaited.is_empty()) else { return };
-        if broker.is_active() {
+        let Some(broker) = image.broker(life.broker).filter(|broker| broker.epoch == life.epoch) else { return };
+        waits.retain(|(topic, index), wait| {
+            let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index)).filter(|now| now.leader.is_none());
+            let looks = |heir| wait.filter(|(before, _)| *before == heir).map_or(0, |(_, looks)| looks + 1);
+            *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::awaited_heir).map(|heir| (heir, looks(heir)));
+            now.is_some()
+        });
+        let over = || waits.iter().filter_map(|(log, wait)| Some((*log, wait.filter(|(_, looks)| HEIR_SESSIONS_MAX <= *looks)?.0)));
+        if let Some((_, heir)) = over().next().filter(|_| broker.is_active()) {
+            let logs = Logs::Bare(over().map(|(log, _)| log).collect());
             // What has no answer is said again the next time.
-            let _ = node.control(Command::RegisterBroker(Registration { logs: Logs::Bare(awaited), ..registration.clone() })).await;
+            if node.control(Command::RegisterBroker(Registration { logs, ..registration.clone() })).await.is_ok() {
+                node.partitions.notices().add(&Notice::GaveUp { heir });
+            }
         }
+        tokio::time::sleep(Duration::from_millis(node.settings().broker_session_ms)).await;
     }
 }
 
