@@ -327,6 +327,7 @@ impl Connection {
     async fn answer_within<R: Request>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
         let version = pending.version;
         let frame = self.frame_within(pending, limit).await?;
+        super::together::answered();
         let (_, mut response) = decode_response::<R>(version, frame).map_err(|source| ClientError::Malformed {
             address: self.address.to_string(),
             api: R::KEY.name(),

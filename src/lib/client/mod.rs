@@ -380,7 +380,7 @@ impl Client {
         for attempt in 0.. {
             let left = config.api_timeout.saturating_sub(started.elapsed());
             // What went wrong before says more than that there was no time for another try.
-            let Ok(done) = tokio::time::timeout(left, once()).await else { return Err(last.unwrap_or_else(late)) };
+            let Some(done) = together::in_time(left, config.api_timeout, once()).await else { return Err(last.unwrap_or_else(late)) };
             let error = match done {
                 Ok(value) => return Ok(value),
                 Err(error) if !error.is_retriable() => return Err(error),
