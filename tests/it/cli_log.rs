@@ -137,6 +137,17 @@ fn a_dump_goes_on_behind_a_batch_whose_records_cannot_be_read() {
     assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("byte {batch_len}")), "{output:?}");
 }
 
+#[test]
+fn a_dump_ends_before_a_size_that_its_format_cannot_hold() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path(), &[]);
+    ["a".to_owned(), "x".repeat(300), "b".to_owned()].iter().for_each(|value| drop(ok(&node, &["produce", "t"], value.as_bytes())));
+    node.stop();
+    let output = log(&["dump", folder.path().join("t-0").to_str().unwrap(), "-f", "%V{big8}%v"]);
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"\x01a"[..]));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("{big32}"), "{output:?}");
+}
+
 /// Apache Kafka locks its folder as Java locks files: by POSIX record locks.
 #[test]
 fn a_folder_that_apache_kafka_runs_on_is_refused() {

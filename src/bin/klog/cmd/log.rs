@@ -45,7 +45,7 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             talk.warn(format!("{}: {error}", partition.folder.display()));
         }
         for segment in &partition.segments {
-            let mut written = Ok(());
+            let (mut written, mut refused) = (Ok(()), None);
             let scanned = inspect::scan(&segment.path, |piece| {
                 line.clear();
                 let wrong = match (piece, &shown) {
@@ -55,7 +55,14 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                     }
                     (Piece::Batch(batch), Shown::Format(_) | Shown::JsonLines) => {
                         let read = write_records(&mut line, partition, batch, &shown, raw, &mut index);
-                        read.err().map(|error| format!("byte {}: {error}", batch.position))
+                        match read.map_err(anyhow::Error::downcast::<Failure>) {
+                            Ok(()) => None,
+                            Err(Ok(failure)) => {
+                                refused = Some(failure);
+                                None
+                            }
+                            Err(Err(error)) => Some(format!("byte {}: {error}", batch.position)),
+                        }
                     }
                     (Piece::Damage { position, bytes_len, why, .. }, _) => {
                         Some(format!("byte {position}: {bytes_len} bytes are no batch: {why}"))
@@ -67,9 +74,13 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                     talk.warn(format!("{}: {wrong}", segment.path.display()));
                 }
                 written = out.write_all(&line);
-                if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                if written.is_ok() && refused.is_none() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
             written?;
+            if let Some(failure) = refused {
+                out.flush()?;
+                return Err(failure.into());
+            }
             if let Err(error) = scanned {
                 failed = true;
                 talk.warn(format!("{}: {error}", segment.path.display()));
@@ -147,17 +158,14 @@ fn write_records(
         };
         *index += 1;
         let readable = if raw { None } else { Readable::of(&row) };
-        let this = match &readable {
+        written = match &readable {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
                 write_record(out, &Row { key: Some(readable.key.as_bytes()), value, ..row }, shown, Embed::Both)
             }
             None => write_record(out, &row, shown, Embed::Nothing),
         };
-        if written.is_ok() {
-            written = this;
-        }
-        ControlFlow::Continue(())
+        if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     read?;
     Ok(written?)

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::NewTopic;
-use klog::client::{ErrorCode, together};
+use klog::client::{ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 

@@ -23,8 +23,8 @@ pub struct InputFormat {
     pieces: Vec<Piece>,
     /// What ends a record and stands nowhere else in it. It is none of the pieces.
     end: Option<Delimiter>,
-    /// What the last record of the input has to have of it.
-    closing: Vec<u8>,
+    /// The same as text.
+    end_text: Vec<u8>,
 }
 
 /// So much of a bad field is shown.
@@ -88,12 +88,12 @@ impl InputFormat {
         let refuse = |what: String| Failure::usage(format!("{what} in input format '{text}'")).hint(GRAMMAR);
         let mut pieces = pieces(text).map_err(refuse)?;
         check(&pieces, true).map_err(refuse)?;
-        let closing = end_of(&pieces).map(closing_of).unwrap_or_default().to_vec();
+        let end_text = end_of(&pieces).unwrap_or_default().to_vec();
         let end = end_of(&pieces).and_then(Delimiter::new);
         if end.is_some() {
             pieces.pop();
         }
-        Ok(InputFormat { pieces, end, closing })
+        Ok(InputFormat { pieces, end, end_text })
     }
 
     /// The first record of `input`.
@@ -108,8 +108,9 @@ impl InputFormat {
                 None => return Ok(Step::More),
                 Some((record, consumed)) if record.len() < consumed => (record, true, Some(consumed)),
                 Some((record, consumed)) => {
-                    is_closed = record.ends_with(&self.closing);
-                    (record.strip_suffix(self.closing.as_slice()).unwrap_or(record), true, Some(consumed))
+                    let inside = before_last(&self.end_text, record);
+                    is_closed = inside.is_some();
+                    (inside.unwrap_or(record), true, Some(consumed))
                 }
             },
         };
@@ -140,10 +141,11 @@ fn end_of(pieces: &[Piece]) -> Option<&[u8]> {
     before.iter().all(is_without).then_some(end.as_slice())
 }
 
-/// What has to stand at the end of the input for the text that ends a format. A line needs no newline there, and all that comes before it; any
-/// other text only stands between records.
-fn closing_of(literal: &[u8]) -> &[u8] {
-    literal.strip_suffix(b"\r\n").or_else(|| literal.strip_suffix(b"\n")).unwrap_or_default()
+/// The `rest` of the input without what it has of the `literal` that ends a format. Of a line only the newline may be missing, and what would
+/// follow that: `None` where more is. Any other text only stands between records.
+fn before_last<'a>(literal: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {
+    let Some(line_len) = memchr::memchr2(b'\r', b'\n', literal) else { return Some(rest) };
+    (line_len..literal.len()).rev().find_map(|len| rest.strip_suffix(&literal[..len]))
 }
 
 enum Stop {
@@ -166,7 +168,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// `outer`: these are the pieces of the record, not of one of its headers.
+    /// `outer`: nothing of the format follows these pieces.
     fn record(&mut self, pieces: &[Piece], parsed: &mut Parsed<'a>, outer: bool) -> Result<(), Stop> {
         for (index, piece) in pieces.iter().enumerate() {
             // What a field without a size ends at, and whether the end of the input will do as well.
@@ -186,7 +188,7 @@ impl<'a> Reader<'a> {
                     place_text(*field, bytes, parsed)?;
                 }
                 Piece::HeaderList => header_list(self.until(until, last)?, parsed)?,
-                Piece::Headers(inner) => self.headers(inner, parsed)?,
+                Piece::Headers(inner) => self.headers(inner, parsed, outer && pieces.len() == index + 1)?,
             }
         }
         Ok(())
@@ -198,7 +200,7 @@ impl<'a> Reader<'a> {
             self.at += literal.len();
             return Ok(());
         }
-        if last && self.at_end && rest == closing_of(literal) {
+        if last && self.at_end && before_last(literal, rest).is_some_and(<[u8]>::is_empty) {
             self.at += rest.len();
             return Ok(());
         }
@@ -223,10 +225,11 @@ impl<'a> Reader<'a> {
         let end = match (found, until) {
             (Some(end), _) => end,
             (None, None) if self.at_end && last => rest.len(),
-            // With nothing left the field is missing, not empty.
-            (None, Some(literal)) if self.at_end && last && !rest.is_empty() => {
-                rest.strip_suffix(closing_of(literal)).ok_or(Stop::More)?.len()
+            // Where the input ends as a record does, the field is missing, not empty.
+            (None, Some(literal)) if rest.is_empty() && (self.input.ends_with(literal) || self.input.ends_with(b"\n")) => {
+                return Err(Stop::More);
             }
+            (None, Some(literal)) if self.at_end && last => before_last(literal, rest).ok_or(Stop::More)?.len(),
             (None, _) => return Err(Stop::More),
         };
         self.at += end;
@@ -296,12 +299,12 @@ impl<'a> Reader<'a> {
         Ok(&self.input[from..self.at])
     }
 
-    fn headers(&mut self, inner: &[Piece], parsed: &mut Parsed<'a>) -> Result<(), Stop> {
+    fn headers(&mut self, inner: &[Piece], parsed: &mut Parsed<'a>, last: bool) -> Result<(), Stop> {
         let count = self.sizes.headers.take().unwrap_or(0);
         let of_record = std::mem::take(&mut self.sizes);
-        for _ in 0..count {
+        for number in 1..=count {
             let mut header = Parsed::default();
-            self.record(inner, &mut header, false)?;
+            self.record(inner, &mut header, last && number == count && self.at < self.input.len())?;
             parsed.headers.push((header.key.unwrap_or_default(), header.value));
         }
         self.sizes = of_record;
@@ -562,6 +565,12 @@ mod tests {
         check_all(r"%V:%v;\n", b"1:a;\n1:b;", &["a", "b"]);
         check_all(r"%k\n%v\n", b"a\n1\nb\n2", &["a=1", "b=2"]);
         check_all(r"%v;", b"a;b", &["a", "b"]);
+        check_all(r"%K %k %v\n", b"1 a 1\n1 b ", &["a=1", "b="]);
+        check_all(r"%v\n%H\n%h{%k=%v\n}", b"x\n1\na=1\ny\n1\nb=2", &["x [a=1]", "y [b=2]"]);
+        for input in ["a\n\nb", "a\n\nb\n"] {
+            check_all(r"%v\n\n", input.as_bytes(), &["a", "b"]);
+        }
+        check_all(r"%V:%v\n---\n", b"1:a\n---\n1:b\n", &["a", "b"]);
     }
 
     #[test]
