@@ -52,7 +52,7 @@ impl Reading<'_> {
     }
 
     /// A record is in the buffer, which is passed on when it is time. Gives why the next one is not to follow, if so.
-    #[inline]
+    #[inline(always)] // as a call it costs plain lines a tenth more CPU
     pub(super) fn printed(&mut self, tp: &TopicPartition, index: usize, next: Offset, count: Option<u64>) -> anyhow::Result<Option<Left>> {
         if let Some(failure) = self.printer.refused.take() {
             return Err(failure.into());
