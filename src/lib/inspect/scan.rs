@@ -188,7 +188,7 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
 }
 
 /// Where the log goes on behind the damage at `position`. A record's value may hold whole batches. The length in the damaged batch's header does
-/// not tell them from the log by itself, for no checksum is over it: it has to lead to where something else begins, or the batch's records have to lead to
+/// not tell them from the log by itself, for no checksum is over it: it has to lead to the header of a later one, or the batch's records have to lead to
 /// them.
 fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
@@ -198,8 +198,7 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     if first < said_end && said_end < bytes.file_len && batch_at(bytes, said_end, last_offset)?.is_ok_and(|next| follows(next.header())) {
         return Ok(Some(said_end));
     }
-    let is_next = BatchHeader::read(bytes.at(first, HEADER_BYTES)?).is_ok_and(|next| follows(&next));
-    if first < said_end && !is_next && is_edge(bytes, said_end, &damaged)? && !batches_reach(bytes, first, said_end, last_offset)? {
+    if first < said_end && stands_before_lower(bytes, first, said_end, &damaged)? && !batches_reach(bytes, first, said_end, last_offset)? {
         return first_batch_from(bytes, said_end, last_offset);
     }
     if said_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
@@ -220,13 +219,15 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     Ok(found)
 }
 
-/// Whether a batch may end there: with the file, or before the header of a later one. Zeros say nothing: most wrong lengths lead into the room
-/// behind a log.
-fn is_edge(bytes: &mut Bytes, position: u64, batch: &BatchHeader) -> io::Result<bool> {
-    if bytes.file_len <= position {
-        return Ok(bytes.file_len == position);
+/// Whether a header at `end` may follow the `damaged` batch, and not the one at `first`: only one of both can be the log's. Zeros or the end of
+/// the file say nothing there, for many wrong lengths lead to them.
+fn stands_before_lower(bytes: &mut Bytes, first: u64, end: u64, damaged: &BatchHeader) -> io::Result<bool> {
+    if bytes.file_len <= end {
+        return Ok(false);
     }
-    Ok(BatchHeader::read(bytes.at(position, HEADER_BYTES)?).is_ok_and(|next| batch.last_offset() < next.base_offset))
+    let Ok(inner) = BatchHeader::read(bytes.at(first, HEADER_BYTES)?) else { return Ok(false) };
+    let behind = BatchHeader::read(bytes.at(end, HEADER_BYTES)?);
+    Ok(behind.is_ok_and(|behind| damaged.last_offset() < behind.base_offset && behind.base_offset <= inner.last_offset()))
 }
 
 /// Whether the batches from `first` on go right up to `end`. Those in a record's value cannot: the count of its headers follows them.
@@ -384,13 +385,12 @@ mod tests {
         check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
         check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
         check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
-        // Its records lead nowhere, or seem packed; its length leads to where something else begins.
+        // Its records lead nowhere, or seem packed; its length leads to a later batch.
         for at in [HEADER_BYTES, 22] {
             let mut damaged = outer.clone();
             damaged[at] ^= 1;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
             check(&[&a, &damaged, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len()), "batch 3"]);
-            check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
             let mut next = c.clone();
             next[HEADER_BYTES] ^= 1;
             check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
@@ -419,6 +419,18 @@ mod tests {
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
             long[10] ^= 1;
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
+        }
+    }
+
+    #[test]
+    fn nor_where_the_last_batch_before_that_end_is_damaged_too() {
+        let (a, c, mut d) = (batch(0, "a"), batch(7, "c"), batch(8, "d"));
+        d[MAGIC_AT] ^= 1;
+        let mut long = batch(1, "b");
+        let said = u32::try_from(long.len() + c.len() + d.len() - 12).expect("small");
+        long[8..12].copy_from_slice(&said.to_be_bytes());
+        for behind in [&batch(9, "e")[..], &[]] {
+            assert_eq!(pieces(&[&a, &long, &c, &d, behind]).get(2).map(String::as_str), Some("batch 7"));
         }
     }
 
