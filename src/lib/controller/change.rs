@@ -183,7 +183,7 @@ impl<'a> Next<'a> {
     /// The node holds nothing, and has waited in vain for the one to whom the last leader gave way: the best of those that are there leads.
     /// A last leader that may have records is waited for on.
     pub(super) fn waiting_no_more(mut self, id: BrokerId, electorate: &Electorate<'_>) -> Next<'a> {
-        if self.now.awaited_heir().is_some() && self.to.elr.is_empty() {
+        if self.now.heir().is_some() && self.to.elr.is_empty() {
             let best = self.heirs().find(|other| electorate.active.contains(other)).unwrap_or(id);
             self.name_heir(best);
         }
@@ -290,7 +290,7 @@ impl<'a> Next<'a> {
         }
         to.last_known_elr.retain(|id| to.replicas.contains(id) && !to.emptied.contains(id));
         // An heir that drops out leaves its place to the next, or to who gave way.
-        if to.last_known_elr.is_empty() && self.now.awaited_heir().is_some() {
+        if to.last_known_elr.is_empty() && self.now.heir().is_some() {
             let next = self.heirs().chain(self.by_last_in_sync()).next();
             next.into_iter().for_each(|next| self.name_heir(next));
         }

@@ -79,7 +79,7 @@ pub struct Partition {
 
 impl Partition {
     /// Who is to lead in place of a last leader that holds nothing, while it does not yet.
-    pub fn awaited_heir(&self) -> Option<BrokerId> {
+    pub fn heir(&self) -> Option<BrokerId> {
         let gave_way = self.isr.is_empty() && self.left.first().is_some_and(|last| self.emptied.contains(last));
         self.last_known_elr.first().copied().filter(|_| gave_way)
     }

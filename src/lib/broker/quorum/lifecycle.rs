@@ -112,7 +112,7 @@ async fn give_up_waiting(node: Arc<Node>, life: BrokerLife, registration: Regist
         waits.retain(|(topic, index), wait| {
             let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index)).filter(|now| now.leader.is_none());
             let looks = |heir| wait.filter(|(before, _)| *before == heir).map_or(0, |(_, looks)| looks + 1);
-            *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::awaited_heir).map(|heir| (heir, looks(heir)));
+            *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::heir).map(|heir| (heir, looks(heir)));
             now.is_some()
         });
         let over = || waits.iter().filter_map(|(log, wait)| Some((*log, wait.filter(|(_, looks)| HEIR_SESSIONS_MAX <= *looks)?.0)));
