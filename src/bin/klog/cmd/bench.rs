@@ -13,8 +13,8 @@ use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic
 use klog::types::{TopicName, TopicPartition};
 use serde_json::{Value, json};
 
+use super::flags::{number, text};
 use super::place::{self, Ends};
-use super::topic::{number, text};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{Talk, Unit};
 use crate::report::count_of;

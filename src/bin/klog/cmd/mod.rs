@@ -5,6 +5,7 @@ pub mod bench;
 pub mod cluster;
 pub mod config;
 pub mod consume;
+pub mod flags;
 pub mod group;
 pub mod log;
 pub mod mirror;

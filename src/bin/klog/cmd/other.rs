@@ -10,7 +10,7 @@ use clap::ArgMatches;
 use clap_complete::Shell;
 use serde_json::json;
 
-use super::topic::text;
+use super::flags::text;
 use crate::cli::{self, pages};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk};

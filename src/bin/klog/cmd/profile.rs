@@ -6,7 +6,7 @@ use clap::ArgMatches;
 use klog::client::PROPERTIES;
 use serde_json::json;
 
-use super::topic::{setting, text, texts};
+use super::flags::{setting, text, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::profiles::Profiles;

@@ -4,7 +4,7 @@ use clap::ArgMatches;
 use klog::client::QuotaOwner;
 use serde_json::{Value, json};
 
-use super::topic::{setting, text, texts};
+use super::flags::{setting, text, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};

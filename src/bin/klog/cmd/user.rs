@@ -13,7 +13,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde_json::json;
 
-use super::topic::{names, number, text};
+use super::flags::{names, number, text};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};

@@ -73,10 +73,10 @@ impl Delimiter {
         }
     }
 
-    fn len(&self) -> usize {
+    fn bytes(&self) -> &[u8] {
         match self {
-            Delimiter::Byte(_) => 1,
-            Delimiter::Bytes(finder) => finder.needle().len(),
+            Delimiter::Byte(byte) => std::slice::from_ref(byte),
+            Delimiter::Bytes(finder) => finder.needle(),
         }
     }
 
@@ -130,7 +130,7 @@ impl Delimited {
             None => (None, text),
             Some(delimiter) => match delimiter.find(text) {
                 None => (None, text),
-                Some(at) => (Some(&text[..at]), &text[at + delimiter.len()..]),
+                Some(at) => (Some(&text[..at]), &text[at + delimiter.bytes().len()..]),
             },
         };
         Step::Record(Parsed { key: key.map(Cow::Borrowed), value: Some(Cow::Borrowed(value)), ..Parsed::default() }, consumed)
@@ -141,7 +141,7 @@ impl Delimited {
 #[inline]
 fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'a [u8], usize)> {
     match delimiter.find(input) {
-        Some(at) => Some((&input[..at], at + delimiter.len())),
+        Some(at) => Some((&input[..at], at + delimiter.bytes().len())),
         None if at_end && !input.is_empty() => Some((input, input.len())),
         None => None,
     }

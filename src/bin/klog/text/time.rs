@@ -1,10 +1,11 @@
-//! Points in time as a person types them. The present is an argument.
+//! Points in time as a person types them. The present is an argument, which [`now_ms`] gives.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use jiff::civil;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned};
+use klog::types::WallMs;
 
 use crate::exit::Failure;
 
@@ -12,6 +13,11 @@ use crate::exit::Failure;
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
 /// The digits of a date such as `20261218`.
 const DATE_DIGITS: usize = 8;
+
+/// Now, in milliseconds since 1970.
+pub fn now_ms() -> i64 {
+    WallMs::from(SystemTime::now()).0
+}
 
 /// Milliseconds since 1970 for RFC 3339, a date or date and time of this machine's zone, epoch seconds or milliseconds, `now`, or a
 /// duration back from `now_ms` such as `-1h` or `-2d`. `None` where it is none of these.

@@ -611,8 +611,7 @@ async fn list(admin: &Admin, isolation: Isolation, mut asked: BTreeMap<TopicPart
 }
 
 fn before_now(age: Duration) -> WallMs {
-    let then = SystemTime::now().checked_sub(age).and_then(|then| then.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    WallMs(i64::try_from(then.as_millis()).unwrap_or(i64::MAX))
+    SystemTime::now().checked_sub(age).unwrap_or(UNIX_EPOCH).into()
 }
 
 #[cfg(test)]

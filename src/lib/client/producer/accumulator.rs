@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, RwLock};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::{Notify, oneshot};
 
 use super::{NewRecord, PushError, Stored};
 use crate::client::{ClientError, Cluster, Codec, ProducerConfig, TopicInfo, lock};
-use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, limits};
+use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs, limits};
 use crate::wire::records::{BatchBuilder, BatchOptions, Compression};
 
 /// Someone who waits for the outcome of one record: its place in the batch, and where to tell.
@@ -113,8 +113,7 @@ impl Now {
     #[inline]
     fn read(&mut self) -> i64 {
         if self.uses_left == 0 {
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            self.ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
+            self.ms = WallMs::from(SystemTime::now()).0;
             self.uses_left = Now::USES;
         }
         self.uses_left -= 1;

@@ -13,8 +13,8 @@ use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
 use crate::cmd::cluster::{failure, interruptible, program};
+use crate::cmd::flags::{number, text};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::topic::{number, text};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
 use crate::session::{self, Session};

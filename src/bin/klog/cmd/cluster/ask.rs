@@ -9,12 +9,13 @@ use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
 use super::NO_CONTROLLER;
+use crate::cmd::flags::{parse_partitions, texts};
 use crate::cmd::place::partitions_of;
-use crate::cmd::topic::{now_ms, parse_partitions, texts};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;
+use crate::text::time::now_ms;
 
 /// How long a controller may take to be found: an election takes a second or two.
 const CONTROLLER_MAX: Duration = Duration::from_secs(8);

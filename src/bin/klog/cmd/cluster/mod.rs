@@ -21,7 +21,7 @@ use klog::cluster::{ClusterError, ClusterState, Ends, Home, State};
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
-use super::topic::{text, texts};
+use super::flags::{text, texts};
 use crate::exit::{Failure, Silent, of_client};
 use crate::output::Talk;
 use crate::report::list_of;

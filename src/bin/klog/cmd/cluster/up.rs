@@ -16,7 +16,8 @@ use serde_json::json;
 
 use super::run::{how, last_words};
 use super::{count, failure, interruptible_by, nodes, program, runtime, status, unless_kept};
-use crate::cmd::topic::{apply, text, texts};
+use crate::cmd::flags::{text, texts};
+use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
 use crate::output::Talk;
 use crate::report::{count_of, list_of};

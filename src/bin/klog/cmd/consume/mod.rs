@@ -21,14 +21,15 @@ use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
+use crate::cmd::flags::patterns;
 use crate::cmd::place;
-use crate::cmd::topic::{now_ms, patterns};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::count_of;
 use crate::session::{self, LEADERLESS_MAX, Session};
 use crate::signals::Stop;
 use crate::text::offsets::{Edge, Range};
+use crate::text::time::now_ms;
 use commits::Commits;
 use ends::Plan;
 use handed::{Handed, Until};

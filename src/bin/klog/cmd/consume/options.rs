@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 
-use crate::cmd::topic::{names, now_ms, number, partitions, text, texts};
+use crate::cmd::flags::{names, number, partitions, text, texts};
 use crate::exit::Failure;
 use crate::text::escape::unescape;
 use crate::text::format::Format;
 use crate::text::grep::Grep;
 use crate::text::offsets::{Edge, Range, parse_range};
-use crate::text::time::parse_duration;
+use crate::text::time::{now_ms, parse_duration};
 
 /// All of it.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 use serde_json::json;
 
-use crate::cmd::topic::text;
+use crate::cmd::flags::text;
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::Session;

@@ -12,8 +12,9 @@ use clap::ArgMatches;
 use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 
+use crate::cmd::flags::{names, patterns};
 use crate::cmd::place::Ends;
-use crate::cmd::topic::{Missing, names, patterns};
+use crate::cmd::topic::Missing;
 use crate::exit::{Failure, of_client};
 use crate::output::Talk;
 use crate::report::count_of;

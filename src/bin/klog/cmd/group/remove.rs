@@ -6,7 +6,7 @@ use klog::types::TopicPartition;
 use serde_json::json;
 
 use super::{DEAD, find, unknown};
-use crate::cmd::topic::{names, text};
+use crate::cmd::flags::{names, text};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, count_of};

@@ -8,13 +8,14 @@ use klog::client::{ClientError, CommittedOffset};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition};
 use serde_json::json;
 
+use crate::cmd::flags::{parse_partitions, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::topic::{now_ms, parse_partitions, text, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;
 use crate::text::offsets::{Edge, parse_edge};
+use crate::text::time::now_ms;
 
 /// Where to.
 #[derive(Debug, PartialEq)]

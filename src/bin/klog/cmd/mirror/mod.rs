@@ -18,10 +18,10 @@ use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, 
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use serde_json::json;
 
+use super::flags::{number, patterns, text, texts};
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
 use super::relay::{Pumped, Relay, Route, id_of, target_remade};
-use super::topic::{number, patterns, text, texts};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{Report, count_of, size_of};

@@ -9,13 +9,13 @@ use clap::ArgMatches;
 use klog::client::ClientError;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
-use crate::cmd::topic::{now_ms, number, text, texts};
+use crate::cmd::flags::{number, text, texts};
 use crate::exit::Failure;
 use crate::output;
 use crate::text::escape::unescape;
 use crate::text::format::Format;
 use crate::text::input::{Delimited, Delimiter, InputFormat, Shape};
-use crate::text::time::parse_time;
+use crate::text::time::{now_ms, parse_time};
 
 /// All of it.
 #[derive(Debug)]

@@ -13,13 +13,13 @@ use serde_json::Value;
 use super::failed::{Came, FailedFile};
 use super::onlooker::Onlooker;
 use super::options::Options;
-use crate::cmd::topic::now_ms;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 use crate::text::format::Format;
 use crate::text::input::Parsed;
 use crate::text::jsonl;
 use crate::text::row::{BatchFacts, Marks, Row};
+use crate::text::time::now_ms;
 
 /// How many failures are told one by one.
 const TOLD_MAX: u64 = 20;

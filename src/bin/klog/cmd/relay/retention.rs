@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use klog::types::{TopicName, WallMs};
 
-use crate::cmd::topic::now_ms;
 use crate::output::Talk;
 use crate::session::Session;
-use crate::text::time::show_time;
+use crate::text::time::{now_ms, show_time};
 
 /// A topic in its cluster.
 pub type Side<'a> = (&'a Session, &'a TopicName);

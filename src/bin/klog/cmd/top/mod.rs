@@ -16,7 +16,8 @@ use ratatui::crossterm::event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::topic::{Missing, find, patterns, text, texts};
+use super::flags::{patterns, text, texts};
+use super::topic::{Missing, find};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
 use crate::session::{self, Session};

@@ -6,8 +6,9 @@ use clap::ArgMatches;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
 use serde_json::json;
 
+use super::SHOWN_WITHIN;
 use super::describe::{config_json, source_of, value_of};
-use super::{SHOWN_WITHIN, setting, text, texts};
+use crate::cmd::flags::{setting, text, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::Report;

@@ -8,7 +8,7 @@ use klog::client::{ClientError, CommittedOffset, ConfigSource, ErrorCode, Isolat
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
-use super::{number, setting, text, texts};
+use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::{Pumped, Relay, Route, id_of, source_cut, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};

@@ -7,7 +7,7 @@ use klog::client::{ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 
-use super::{assignment, names, number, setting, texts};
+use crate::cmd::flags::{assignment, names, number, setting, texts};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};

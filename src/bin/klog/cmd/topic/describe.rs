@@ -7,7 +7,8 @@ use klog::client::{ClientError, ConfigEntry, ConfigResource, ConfigSource, Isola
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{SHOWN_WITHIN, find, text, texts};
+use super::{SHOWN_WITHIN, find};
+use crate::cmd::flags::{text, texts};
 use crate::exit;
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};

@@ -4,7 +4,7 @@ use clap::ArgMatches;
 use klog::types::TopicName;
 use serde_json::json;
 
-use super::{assignment, text};
+use crate::cmd::flags::{assignment, text};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::Report;

@@ -7,14 +7,14 @@ use klog::client::{Isolation, ListedOffset, OffsetSpec, together};
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde_json::json;
 
-use super::{names, now_ms, number, text, texts};
+use crate::cmd::flags::{self, names, number, text, texts};
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
 use crate::text::offsets::{Edge, parse_edge};
-use crate::text::time::show_time;
+use crate::text::time::{now_ms, show_time};
 
 /// Shows where partitions start and end, their newest timestamp, and each position that was asked for.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -31,7 +31,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Some("committed") => Isolation::ReadCommitted,
         Some(_) | None => Isolation::ReadUncommitted,
     };
-    let partitions = super::partitions(matches, "partitions")?;
+    let partitions = flags::partitions(matches, "partitions")?;
 
     let session = Session::open(matches, talk)?;
     let mut report =

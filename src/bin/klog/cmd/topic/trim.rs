@@ -4,13 +4,14 @@ use clap::ArgMatches;
 use klog::types::{Offset, TopicPartition};
 use serde_json::json;
 
-use super::{now_ms, text};
+use crate::cmd::flags::{self, text};
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, count_of};
 use crate::session::Session;
 use crate::text::offsets::{Edge, parse_edge};
+use crate::text::time::now_ms;
 
 /// Deletes the records before a position in each partition, after showing what that means and asking.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -20,7 +21,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let session = Session::open(matches, talk)?;
     let topic = text(matches, "topic").unwrap_or_default();
-    let tps = place::partitions_of(&session, topic, super::partitions(matches, "partitions")?.as_ref())?;
+    let tps = place::partitions_of(&session, topic, flags::partitions(matches, "partitions")?.as_ref())?;
     refuse_compacted(&session, topic)?;
     let mut ends = Ends::read(&session, &tps)?;
     let mut targets = place::resolve(&session, edge, &ends)?;

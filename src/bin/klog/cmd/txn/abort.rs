@@ -6,7 +6,7 @@ use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::hanging::Known;
-use crate::cmd::topic::{names, number, text};
+use crate::cmd::flags::{names, number, text};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::Report;

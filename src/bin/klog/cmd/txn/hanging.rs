@@ -8,12 +8,13 @@ use klog::client::{ActiveProducer, ClientError, TransactionFilter, TransactionIn
 use klog::types::{PartitionIndex, ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::cmd::topic::{self, Missing, now_ms, partitions, text};
+use crate::cmd::flags::{partitions, text, texts};
+use crate::cmd::topic::{self, Missing};
 use crate::exit;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
-use crate::text::time::{parse_duration, show_time};
+use crate::text::time::{now_ms, parse_duration, show_time};
 
 /// The longest that a transaction may be open, unless brokers were told otherwise (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(900);
@@ -105,7 +106,7 @@ fn chosen(session: &Session, matches: &ArgMatches, internal: bool) -> anyhow::Re
     let mut tps = Vec::new();
     for topic in topics {
         // Of topics that were not named, those partitions count that there are.
-        let named = !topic::texts(matches, "topic").is_empty() && !matches.get_flag("regex");
+        let named = !texts(matches, "topic").is_empty() && !matches.get_flag("regex");
         for index in wanted.iter().flatten().filter(|_| named).filter_map(|number| PartitionIndex::new(*number)) {
             if topic.partition(index).is_none() {
                 let tp = TopicPartition { topic: topic.name.clone(), partition: index };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use klog::client::TransactionInfo;
 
-use crate::cmd::topic::now_ms;
+use crate::text::time::now_ms;
 
 /// For how long the transaction of an id has been open, if one is.
 fn open_for(info: &TransactionInfo) -> Option<Duration> {

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::super::escape;
 use super::super::format::modifier;
-use super::super::time::{check_timestamp, parse_time};
+use super::super::time::{check_timestamp, now_ms, parse_time};
 use super::{BadInput, Delimiter, Parsed, Step, piece as text_up_to};
 use crate::exit::Failure;
 
@@ -23,8 +23,6 @@ pub struct InputFormat {
     pieces: Vec<Piece>,
     /// What ends a record and stands nowhere else in it. It is none of the pieces.
     end: Option<Delimiter>,
-    /// The same as text.
-    end_text: Vec<u8>,
 }
 
 /// So much of a bad field is shown.
@@ -88,12 +86,11 @@ impl InputFormat {
         let refuse = |what: String| Failure::usage(format!("{what} in input format '{text}'")).hint(GRAMMAR);
         let mut pieces = pieces(text).map_err(refuse)?;
         check(&pieces, true).map_err(refuse)?;
-        let end_text = end_of(&pieces).unwrap_or_default().to_vec();
         let end = end_of(&pieces).and_then(Delimiter::new);
         if end.is_some() {
             pieces.pop();
         }
-        Ok(InputFormat { pieces, end, end_text })
+        Ok(InputFormat { pieces, end })
     }
 
     /// The first record of `input`.
@@ -108,7 +105,7 @@ impl InputFormat {
                 None => return Ok(Step::More),
                 Some((record, consumed)) if record.len() < consumed => (record, true, Some(consumed)),
                 Some((record, consumed)) => {
-                    let inside = before_last(&self.end_text, record);
+                    let inside = before_last(end.bytes(), record);
                     is_closed = inside.is_some();
                     (inside.unwrap_or(record), true, Some(consumed))
                 }
@@ -330,7 +327,7 @@ fn place_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut Parse
             let time = std::str::from_utf8(&bytes).ok().and_then(|text| match text {
                 // As `%d` shows a record that has no time.
                 "-1" => Some(-1),
-                _ => parse_time(text, jiff::Timestamp::now().as_millisecond()),
+                _ => parse_time(text, now_ms()),
             });
             let bad = || Stop::Bad(format!("{:?} is not a time", String::from_utf8_lossy(&bytes)));
             parsed.timestamp = Some(check_timestamp(time.ok_or_else(bad)?).map_err(Stop::Bad)?);

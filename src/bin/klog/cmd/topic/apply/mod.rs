@@ -15,7 +15,7 @@ use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use super::text;
+use crate::cmd::flags::text;
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of};

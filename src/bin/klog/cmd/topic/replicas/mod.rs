@@ -10,7 +10,8 @@ use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo,
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
-use super::{assignment, find, number, text, texts};
+use super::find;
+use crate::cmd::flags::{self, assignment, number, text, texts};
 use crate::exit::Failure;
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, list_of};
@@ -49,7 +50,7 @@ enum Wish {
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let wish = wish(matches)?;
     let wait = text(matches, "timeout").map(parse_duration).transpose()?.unwrap_or(WAIT_MAX);
-    let partitions = super::partitions(matches, "partitions")?;
+    let partitions = flags::partitions(matches, "partitions")?;
     if texts(matches, "topic").is_empty() && !matches!(wish, Wish::Show) {
         return Err(Failure::usage("no topic was given").hint("klog topic replicas TOPIC -r N").into());
     }

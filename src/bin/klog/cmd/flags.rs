@@ -1,0 +1,90 @@
+//! What was typed behind a flag, as what it means to any verb. Must never know a cluster.
+
+use std::collections::BTreeSet;
+
+use clap::ArgMatches;
+use klog::types::BrokerId;
+use regex::Regex;
+
+use crate::exit::Failure;
+
+/// The plain arguments or repeated flag of this name.
+pub fn texts<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {
+    matches.get_many::<String>(name).into_iter().flatten().map(String::as_str).collect()
+}
+
+/// The same for names of things: who names one twice means it once.
+pub fn names<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {
+    let mut named = BTreeSet::new();
+    texts(matches, name).into_iter().filter(|name| named.insert(*name)).collect()
+}
+
+/// A flag's value.
+pub fn text<'a>(matches: &'a ArgMatches, name: &str) -> Option<&'a str> {
+    matches.get_one::<String>(name).map(String::as_str)
+}
+
+/// A flag's value as a number.
+pub fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, Failure> {
+    let parse = |text: &str| text.parse().map_err(|_| Failure::usage(format!("--{name} {text}: not a whole number, or one out of range")));
+    text(matches, name).map(parse).transpose()
+}
+
+/// `0,1,5-7`: partitions, `None` where the flag is not given.
+pub fn partitions(matches: &ArgMatches, name: &str) -> Result<Option<BTreeSet<i32>>, Failure> {
+    text(matches, name).map(parse_partitions).transpose()
+}
+
+/// `0,1,5-7`.
+pub fn parse_partitions(list: &str) -> Result<BTreeSet<i32>, Failure> {
+    let refused = || Failure::usage(format!("'{list}' are not partitions")).hint("numbers and ranges with commas: 0,1,5-7");
+    let mut partitions = BTreeSet::new();
+    for item in list.split(',') {
+        let (first, last) = item.split_once('-').unwrap_or((item, item));
+        let first: i32 = first.parse().ok().filter(|first| 0 <= *first).ok_or_else(refused)?;
+        let last: i32 = last.parse().ok().filter(|last| first <= *last).ok_or_else(refused)?;
+        partitions.extend(first..=last);
+    }
+    Ok(partitions)
+}
+
+/// `1:2,2:3`: the brokers of each partition.
+pub fn assignment(matches: &ArgMatches) -> Result<Vec<Vec<BrokerId>>, Failure> {
+    let Some(list) = text(matches, "assign") else { return Ok(Vec::new()) };
+    let broker = |id: &str| id.parse().ok().and_then(BrokerId::new);
+    let assigned = list.split(',').map(|ids| ids.split(':').map(broker).collect::<Option<Vec<_>>>()).collect::<Option<Vec<_>>>();
+    assigned.ok_or_else(|| {
+        Failure::usage(format!("--assign {list}: not lists of broker ids")).hint("1:2,2:3 gives partition 0 to brokers 1 and 2")
+    })
+}
+
+/// `key=value`.
+pub fn setting(text: &str) -> Result<(&str, &str), Failure> {
+    text.split_once('=').ok_or_else(|| Failure::usage(format!("'{text}' is not KEY=VALUE")))
+}
+
+/// Regular expressions that a whole name has to match.
+pub fn patterns(texts: &[&str]) -> Result<Vec<(String, Regex)>, Failure> {
+    // `a)|(b` makes sense only between our brackets.
+    let compile = |text: &&str| match Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$"))) {
+        Ok(regex) => Ok(((*text).to_owned(), regex)),
+        Err(error) => Err(Failure::usage(format!("'{text}' is not a regular expression: {error}"))),
+    };
+    texts.iter().map(compile).collect()
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_are_numbers_and_ranges() {
+        for (text, expected) in [("0", &[0][..]), ("2,0", &[0, 2]), ("1-3,7", &[1, 2, 3, 7])] {
+            assert_eq!(parse_partitions(text).unwrap().into_iter().collect::<Vec<_>>(), expected, "{text}");
+        }
+        for text in ["", "-1", "x", "3-1", "1,,2", "1-"] {
+            assert!(parse_partitions(text).is_err(), "{text}");
+        }
+    }
+}
