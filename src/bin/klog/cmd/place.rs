@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use klog::client::{ClientError, Consumer, Fetched, Isolation, OffsetSpec};
+use klog::client::{Admin, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
 use crate::output::Talk;
@@ -49,11 +49,14 @@ impl Ends {
 
     /// Asks for start and end, as far as this reader sees.
     pub fn read_as(session: &Session, tps: &[TopicPartition], isolation: Isolation) -> Result<Ends, ClientError> {
-        let admin = session.client.admin();
+        session.wait(Ends::ask(&session.client.admin(), tps, isolation))
+    }
+
+    /// The same for who asks other things meanwhile.
+    pub async fn ask(admin: &Admin, tps: &[TopicPartition], isolation: Isolation) -> Result<Ends, ClientError> {
         let asked = |spec| tps.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
         let (starts, ends) = (asked(OffsetSpec::Earliest), asked(OffsetSpec::Latest));
-        let (starts, ends) =
-            session.wait(async { tokio::try_join!(admin.list_offsets(&starts, isolation), admin.list_offsets(&ends, isolation)) })?;
+        let (starts, ends) = tokio::try_join!(admin.list_offsets(&starts, isolation), admin.list_offsets(&ends, isolation))?;
         let mut read = Ends::default();
         for ((tp, start), (_, end)) in starts.into_iter().zip(ends) {
             match (start, end) {

@@ -9,7 +9,7 @@ pub mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
+use klog::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 use crate::cmd::flags::{names, patterns};
@@ -119,22 +119,26 @@ impl Lags {
             return Ok(Lags::default());
         }
         let cluster = session.wait(session.client.metadata(klog::client::Topics::Named(&names)))?;
-        // Asking for what does not exist would be tried again and again.
-        let there: Vec<TopicPartition> =
-            tps.iter().filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some())).cloned().collect();
-        let ends = Ends::read_as(session, &there, Isolation::ReadCommitted)?;
-        let refusal =
-            |tp: &TopicPartition| cluster.failed.get(tp.topic.as_str()).filter(|code| **code != ErrorCode::UnknownTopicOrPartition);
-        let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || refusal(tp).is_some();
-        let untold: BTreeSet<TopicPartition> = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
-        if let Some(tp) = untold.first() {
-            let why = match (ends.failed.iter().find(|(failed, _)| failed == tp), refusal(tp)) {
+        let lags = session.wait(Lags::ask(&session.client.admin(), &cluster, tps))?;
+        if let Some(tp) = lags.untold.first() {
+            let why = match (lags.ends.failed.iter().find(|(failed, _)| failed == tp), refusal(&cluster, tp)) {
                 (Some((_, error)), _) => error.to_string(),
-                (None, Some(code)) => ClientError::broker(tp.to_string(), *code, None).to_string(),
+                (None, Some(code)) => ClientError::broker(tp.to_string(), code, None).to_string(),
                 (None, None) => ClientError::NoLeader { tp: tp.clone() }.to_string(),
             };
-            talk.warn(format!("the lag in {} is not known: {why}", count_of(untold.len() as u64, "partition")));
+            talk.warn(format!("the lag in {} is not known: {why}", count_of(lags.untold.len() as u64, "partition")));
         }
+        Ok(lags)
+    }
+
+    /// The same in silence, for who has looked at the `cluster` already.
+    pub async fn ask(admin: &Admin, cluster: &Cluster, tps: &BTreeSet<TopicPartition>) -> Result<Lags, ClientError> {
+        // Asking for what does not exist would be tried again and again.
+        let led: Vec<TopicPartition> =
+            tps.iter().filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some())).cloned().collect();
+        let ends = Ends::ask(admin, &led, Isolation::ReadCommitted).await?;
+        let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || refusal(cluster, tp).is_some();
+        let untold = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
         Ok(Lags { ends, untold })
     }
 
@@ -158,8 +162,13 @@ impl Lags {
     }
 }
 
+/// Why brokers say nothing of a partition's topic, unless it is that there is none.
+fn refusal(cluster: &Cluster, tp: &TopicPartition) -> Option<ErrorCode> {
+    cluster.failed.get(tp.topic.as_str()).copied().filter(|code| *code != ErrorCode::UnknownTopicOrPartition)
+}
+
 /// How many records between `start` and `end` are still to come after `committed`.
-pub fn lag_of(start: Offset, end: Offset, committed: Offset) -> i64 {
+fn lag_of(start: Offset, end: Offset, committed: Offset) -> i64 {
     (end - committed.max(start)).get().max(0)
 }
 

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use klog::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Isolation, OffsetSpec, TopicInfo, Topics, together};
+use klog::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Isolation, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, Status};
-use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
+use klog::types::{BrokerId, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
-use crate::cmd::group::lag_of;
+use crate::cmd::group::Lags;
+use crate::cmd::place::Ends;
 
 /// Which topics are looked at.
 #[derive(Debug, Default)]
@@ -102,11 +103,11 @@ async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
     let led: Vec<TopicPartition> =
         topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| tp(&topic.name, p.index))).collect();
     let admin = client.admin();
-    let (ends, sizes) = tokio::join!(ends(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
+    let (ends, sizes) = tokio::join!(Ends::ask(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
     let mut problems = Vec::new();
     let ends = ends.unwrap_or_else(|error| {
         problems.push(format!("offsets: {error}"));
-        BTreeMap::new()
+        Ends::default()
     });
     let sizes = sizes.unwrap_or_else(|error| {
         problems.push(format!("sizes: {error}"));
@@ -115,7 +116,7 @@ async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
     for topic in topics {
         let extent = |partition: &klog::client::PartitionInfo| {
             let tp = tp(&topic.name, partition.index);
-            Extent { offsets: ends.get(&tp).copied(), bytes: sizes.get(&tp).copied() }
+            Extent { offsets: ends.of(&tp), bytes: sizes.get(&tp).copied() }
         };
         let extents = topic.partitions.iter().map(extent).collect();
         look.topics.insert(topic.name.clone(), TopicLook { info: topic.clone(), extents });
@@ -125,22 +126,6 @@ async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
 
 fn tp(topic: &TopicName, partition: klog::types::PartitionIndex) -> TopicPartition {
     TopicPartition { topic: topic.clone(), partition }
-}
-
-/// Start and end of the partitions that answered.
-async fn ends(
-    admin: &Admin,
-    tps: &[TopicPartition],
-    isolation: Isolation,
-) -> Result<BTreeMap<TopicPartition, (Offset, Offset)>, ClientError> {
-    let asked = |spec| tps.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
-    let (starts, ends) = (asked(OffsetSpec::Earliest), asked(OffsetSpec::Latest));
-    let (starts, ends) = tokio::try_join!(admin.list_offsets(&starts, isolation), admin.list_offsets(&ends, isolation))?;
-    let both = starts.into_iter().zip(ends).filter_map(|((tp, start), (_, end))| {
-        let (start, end) = (start.ok()?.offset?, end.ok()?.offset?);
-        Some((tp, (start, end.max(start))))
-    });
-    Ok(both.collect())
 }
 
 /// Bytes that each partition's leader has.
@@ -168,36 +153,27 @@ async fn sizes(admin: &Admin, topics: &[&TopicInfo]) -> Result<BTreeMap<TopicPar
 /// What a group's coordinator says, as far as it answers.
 struct Said {
     info: Option<GroupInfo>,
-    committed: Option<BTreeMap<TopicPartition, CommittedOffset>>,
+    committed: BTreeMap<TopicPartition, CommittedOffset>,
 }
 
 async fn describe(admin: &Admin, group: String) -> (String, Said) {
     let names = [group.clone()];
     let (info, committed) = tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
     let info = info.ok().and_then(|each| each.into_iter().next()).and_then(|(_, info)| info.ok());
-    (group, Said { info, committed: committed.ok() })
+    (group, Said { info, committed: committed.unwrap_or_default() })
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
-    let cluster = client.cluster();
-    let committed = groups.iter().flat_map(|(_, said)| said.committed.iter().flatten());
-    let led = committed.map(|(tp, _)| tp).filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some()));
-    let tps: Vec<TopicPartition> = led.collect::<BTreeSet<_>>().into_iter().cloned().collect();
-    let ends = ends(&client.admin(), &tps, Isolation::ReadCommitted).await?;
+    let tps = groups.iter().flat_map(|(_, said)| said.committed.keys()).cloned().collect();
+    let lags = Lags::ask(&client.admin(), &client.cluster(), &tps).await?;
     let look = |said: &Said| {
-        let known = said.committed.iter().flatten().filter_map(|(tp, committed)| Some((ends.get(tp)?, committed.offset)));
-        let sums = known.fold(None, |sums, ((start, end), committed)| {
-            let (lag, position) = sums.unwrap_or((0, 0));
-            Some((lag + lag_of(*start, *end, committed), position + committed.get()))
-        });
-        // A sum that leaves a partition out would look like a smaller lag.
-        let is_untold = |tp| cluster.partition(tp).is_some() && !ends.contains_key(tp);
-        let sums = sums.filter(|_| !said.committed.iter().flatten().any(|(tp, _)| is_untold(tp)));
+        let lag = lags.total(&said.committed);
+        let counted = said.committed.iter().filter(|(tp, _)| lags.end(tp).is_some());
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),
-            lag: sums.map(|(lag, _)| lag),
-            committed: sums.map(|(_, position)| position),
+            lag,
+            committed: lag.map(|_| counted.map(|(_, committed)| committed.offset.get()).fold(0, i64::saturating_add)),
         }
     };
     Ok(groups.iter().map(|(name, said)| (name.clone(), look(said))).collect())
