@@ -353,3 +353,35 @@ fn a_measurement_that_is_broken_off_says_so() {
     let (code, stderr) = ended(child);
     assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
 }
+
+#[test]
+fn input_that_has_no_end_of_a_record_does_not_take_all_memory() {
+    let node = node_with_topic();
+    let (child, mut stdin) = start(&node, &["-X", "max.request.size=1000"]);
+    // A record that is only too long costs no other.
+    stdin.write_all(&[&b"first\n"[..], &[b'x'; 3 << 20], b"\nsecond\n"].concat()).unwrap();
+    let written = io::copy(&mut io::repeat(0).take(100 << 20), &mut stdin);
+    drop(stdin);
+    let output = child.wait_with_output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(written.is_err() && output.status.code() == Some(1), "{stderr}");
+    assert!(stderr.contains("record 4: no end after 64") && stderr.contains("max.request.size"), "{stderr}");
+    check(&node, &["consume", "t", "-e"], "first\nsecond\n");
+}
+
+#[test]
+fn a_long_record_is_stored_while_input_trickles_in_behind_it() {
+    let node = node_with_topic();
+    ok(&node, &["topic", "config", "set", "t", "max.message.bytes=9000000"], b"");
+    let (mut child, mut stdin) = start(&node, &[]);
+    stdin.write_all(&[&[b'x'; 3 << 20][..], b"\n"].concat()).unwrap();
+    std::thread::scope(|scope| {
+        let looks = scope.spawn(|| until_written(&node));
+        until("it is stored", LONG, || {
+            stdin.write_all(b"y\n").unwrap();
+            looks.is_finished().then_some(())
+        });
+    });
+    drop(stdin);
+    assert!(child.wait().unwrap().success());
+}

@@ -204,10 +204,11 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
     if source.is_typed() || sink.shows() && !output::is_out_of_sight() {
         progress.clear();
     }
+    let bytes_max = input_bytes_max(sink.record_bytes_max());
     let mut read = 0;
     loop {
         sink.catch_up(source.stop());
-        let mut filled = match source.fill(|| sink.nudge()) {
+        let mut filled = match source.fill(bytes_max, || sink.nudge()) {
             Ok(filled) => filled,
             Err(error) => return Ok(Some(anyhow::Error::from(error).context("reading the input"))),
         };
@@ -255,6 +256,13 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
         source.consume(taken);
         progress.set(read);
         match filled {
+            Filled::More if bytes_max <= source.bytes().len() => {
+                fed.records += 1;
+                let failure = endless(fed.records, source.bytes().len(), sink.record_bytes_max());
+                return Ok(Some(
+                    if matches!(shape, Shape::Delimited(_)) { failure.hint("-D names what ends a record") } else { failure }.into(),
+                ));
+            }
             Filled::More => {}
             Filled::End => break,
             Filled::Stopped => {
@@ -273,4 +281,17 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
     }
     progress.clear();
     Ok(None)
+}
+
+/// After so many bytes without the end of a record nobody looks for it any more. JSON may take six of them for one of the record, and
+/// one that is only somewhat too long is to cost no other.
+fn input_bytes_max(record_bytes_max: usize) -> usize {
+    record_bytes_max.saturating_mul(6).max(64 << 20)
+}
+
+fn endless(number: u64, bytes_len: usize, record_bytes_max: usize) -> Failure {
+    let (read, most) = (size_of(bytes_len as u64), size_of(record_bytes_max as u64));
+    let message =
+        format!("record {number}: no end after {read}, and a record may have {most} (max.request.size); nothing after it was read");
+    Failure::failed("bad_input", message)
 }

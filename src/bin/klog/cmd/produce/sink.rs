@@ -199,6 +199,11 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
+    /// How large a record may be.
+    pub fn record_bytes_max(&self) -> usize {
+        self.session.client.config().producer.request_bytes_max
+    }
+
     /// Input that is no record.
     pub fn refuse_input(&mut self, number: u64, input: &[u8], reason: &str) {
         self.outcome.refuse_input(number, input, reason);

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 
@@ -13,6 +14,8 @@ use crate::signals::{Ready, StopFd};
 
 /// How much is read at once. A record may be longer: the buffer grows to hold it.
 const CHUNK_BYTES: usize = 1 << 20;
+/// For so long a long record is read on before its end is looked for again.
+const READ_ON_FOR: Duration = Duration::from_millis(100);
 
 /// A file or stdin.
 pub struct Source<'a> {
@@ -117,9 +120,25 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Reads more. Calls `idle` before it waits for bytes that are not there yet.
-    pub fn fill(&mut self, idle: impl FnOnce()) -> io::Result<Filled> {
-        self.make_room();
+    /// Reads more, up to `bytes_max` that are not consumed; there have to be fewer before.
+    /// Calls `idle` before it waits for bytes that are not there yet.
+    pub fn fill(&mut self, bytes_max: usize, idle: impl FnOnce()) -> io::Result<Filled> {
+        self.make_room(bytes_max);
+        let is_long = CHUNK_BYTES <= self.to;
+        let mut filled = self.fill_once(idle)?;
+        // A record's end is looked for from its beginning, and a pipe gives 64 KiB at a time: looks after each read would take quadratic time.
+        let Some(began) = (is_long && self.waits).then(Instant::now) else { return Ok(filled) };
+        while filled == Filled::More
+            && self.to < self.buffer.len()
+            && let Some(left) = READ_ON_FOR.checked_sub(began.elapsed())
+            && self.stop.wait_for(Some(self.file.as_fd()), u64::try_from(left.as_millis()).ok())? == Ready::Input
+        {
+            filled = self.read()?;
+        }
+        Ok(filled)
+    }
+
+    fn fill_once(&mut self, idle: impl FnOnce()) -> io::Result<Filled> {
         if self.stop.asked() {
             return Ok(Filled::Stopped);
         }
@@ -130,6 +149,10 @@ impl<'a> Source<'a> {
                 return Ok(Filled::Stopped);
             }
         }
+        self.read()
+    }
+
+    fn read(&mut self) -> io::Result<Filled> {
         loop {
             match self.file.read(&mut self.buffer[self.to..]) {
                 // ^C ends whoever writes into the pipe, too, maybe in the middle of a record.
@@ -148,13 +171,14 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The rest of a record moves to the front; one that fills the buffer gets a larger one.
-    fn make_room(&mut self) {
+    /// The rest of a record moves to the front; one that fills the buffer gets one that is twice as large.
+    fn make_room(&mut self, bytes_max: usize) {
         self.buffer.copy_within(self.from..self.to, 0);
         self.to -= self.from;
         self.from = 0;
-        let wanted = (self.to * 2).max(CHUNK_BYTES);
-        if self.buffer.len() < wanted {
+        if self.to == self.buffer.len() {
+            let wanted = (self.to * 2).min(bytes_max).max(CHUNK_BYTES);
+            self.buffer.reserve_exact(wanted - self.to);
             self.buffer.resize(wanted, 0);
         }
     }

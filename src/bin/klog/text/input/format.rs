@@ -444,9 +444,11 @@ fn coding(letter: char, modifier: Option<&str>) -> Result<Coding, String> {
         Some("hex") => Ok(Coding::Hex),
         Some("base64") => Ok(Coding::Base64),
         Some("json") => Ok(Coding::Json),
-        Some(size) => {
-            size.parse().ok().filter(|len| 0 < *len).map(Coding::Fixed).ok_or_else(|| format!("unknown modifier {{{size}}} of %{letter}"))
-        }
+        Some(size) => match size.parse::<u32>() {
+            Ok(0) => Err(format!("%{letter}{{{size}}} would read nothing")),
+            Ok(len) => Ok(Coding::Fixed(len as usize)),
+            Err(_) => Err(format!("unknown modifier {{{size}}} of %{letter}")),
+        },
     }
 }
 
