@@ -3,7 +3,7 @@
 use klog::wire::api::ApiKey;
 
 use crate::between::Watched;
-use crate::cli_records::ok;
+use crate::cli_records::{check, ok};
 
 #[test]
 fn the_second_of_two_things_is_asked_about_before_the_first_is_answered() {
@@ -25,5 +25,22 @@ fn the_second_of_two_things_is_asked_about_before_the_first_is_answered() {
         let brought_more = watched.holds(api);
         ok(&watched.node, &words.split(' ').collect::<Vec<_>>(), b"");
         assert_eq!(brought_more.try_recv(), Ok(true), "{words}");
+    }
+}
+
+#[test]
+fn a_mirror_asks_about_topics_and_groups_together_on_both_sides() {
+    let of_source = [ApiKey::DescribeConfigs, ApiKey::OffsetCommit].map(|api| (true, api));
+    let of_target = [ApiKey::CreateTopics, ApiKey::OffsetFetch].map(|api| (false, api));
+    for (is_source, api) in of_source.into_iter().chain(of_target) {
+        let (from, to) = (Watched::start(), Watched::start());
+        for name in ["a", "b"] {
+            ok(&from.node, &["produce", name], b"x\ny\n");
+            ok(&from.node, &["consume", name, "-g", name, "-o", "start", "-c", "1"], b"");
+        }
+        let brought_more = if is_source { from.holds(api) } else { to.holds(api) };
+        ok(&to.node, &["mirror", &from.address, &to.address, "--groups", ".*"], b"");
+        assert_eq!(brought_more.try_recv(), Ok(true), "{api:?}");
+        check(&to.node, &["consume", "b", "-g", "b", "-e"], "y\n");
     }
 }

@@ -1,9 +1,10 @@
 //! Where groups stand in the target: at the records at which they stand in the source. Must never know how those came there.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind, together};
+use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind, together, try_together};
 use klog::types::{Offset, TopicPartition};
 
 use super::{GROUP, Mirror, Missing, Settled, is_gone};
@@ -20,80 +21,95 @@ impl Mirror {
         if self.groups.is_empty() || settled.is_empty() {
             return Ok(());
         }
-        let (theirs, ours) = (self.from.client.admin(), self.to.client.admin());
+        let theirs = self.from.client.admin();
         let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
         let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
-        let all: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
+        let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
         let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
-        let fits = |group: &str| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group));
+        wanted.retain(|group, _| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
-        let wanted = || all.iter().filter(|(group, _)| fits(group));
-        let positions = self.from.wait(together(wanted().map(|(group, _)| theirs.group_offsets(group, Some(&tps)))));
-        for ((group, kind), committed) in wanted().zip(positions) {
-            if *kind == GroupKind::Share {
-                self.miss(Missing::Group(group.clone()), share_group(group));
-                continue;
-            }
-            let mut committed = committed?;
-            if committed.is_empty() {
-                continue;
-            }
-            if let Some(error) = self.back_to_cuts(&mut committed, settled)? {
-                whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
-            }
-            let there = self.to.wait(ours.group_offsets(group, Some(&tps))).with_context(|| format!("group {group} in the target"))?;
-            let mut offsets = Vec::new();
-            for (tp, committed) in committed {
-                if let Some(error) = unknown.remove(&tp) {
-                    whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
-                }
-                let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
-                // What it has read there already would come to it again. A position that no record can have is not one of its own.
-                let there = there.get(&tp).filter(|there| there.offset <= end);
-                let is_behind = |offset| there.is_some_and(|there| offset < there.offset);
-                let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
-                // What the group has read and we have not mirrored yet is for the next time.
-                match trail.translate(committed.offset.min(*at), end) {
-                    Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
-                    Some(offset) if is_there(offset) => {}
-                    Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
-                    None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
-                    None => self.miss(Missing::Group(group.clone()), too_old(group, &tp, committed.offset)),
+        let read = self.from.wait(together(wanted.keys().map(async |group| {
+            let mut committed = theirs.group_offsets(group, Some(&tps)).await?;
+            self.back_to_cuts(&mut committed, settled).await.map(|unsure| (committed, unsure))
+        })));
+        let mut groups = Vec::new();
+        for ((group, kind), read) in wanted.iter().zip(read) {
+            match read {
+                _ if *kind == GroupKind::Share => self.miss(Missing::Group(group.clone()), share_group(group)),
+                Err(error) => whole = Err(error.into()),
+                Ok((committed, unsure)) => {
+                    if let Some(error) = unsure {
+                        whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
+                    }
+                    if let Some((tp, error)) = committed.keys().find_map(|tp| unknown.remove_entry(tp)) {
+                        whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
+                    }
+                    groups.extend((!committed.is_empty()).then_some((group, committed)));
                 }
             }
-            if offsets.is_empty() {
-                continue;
-            }
-            let outcomes = self.to.wait(ours.commit_group_offsets(group, &offsets, None))?;
-            let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
-            if is_refused(ErrorCode::GroupIdNotFound) {
-                let message =
-                    format!("group {group} is not moved: the target has a group of that name which takes no commits (a share group?)");
-                self.miss(Missing::Group(group.clone()), Failure::failed("group_type", message));
-                continue;
-            }
-            if is_refused(ErrorCode::UnknownMemberId) {
-                // It runs in the target already, and knows better.
-                if self.active.borrow_mut().insert(group.clone()) {
-                    self.talk.warn(format!("group {group} has members in the target and is left alone"));
-                }
-                continue;
-            }
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("in the target")?;
-            moved.insert(group.clone());
         }
+        let moved = RefCell::new(moved);
+        self.to.wait(try_together(groups.into_iter().map(async |(group, committed)| {
+            if self.move_group(group, committed, settled, &ends).await? {
+                moved.borrow_mut().insert(group.clone());
+            }
+            anyhow::Ok(())
+        })))?;
         whole
+    }
+
+    /// Commits in the target, which has these `ends`, what the group has `committed` in the source. Gives whether that has moved it.
+    async fn move_group(&self, group: &str, committed: Positions, settled: &Settled, ends: &Ends) -> anyhow::Result<bool> {
+        let admin = self.to.client.admin();
+        let tps: Vec<TopicPartition> = committed.keys().cloned().collect();
+        let there = admin.group_offsets(group, Some(&tps)).await.with_context(|| format!("group {group} in the target"))?;
+        let mut offsets = Vec::new();
+        for (tp, committed) in committed {
+            let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
+            // What it has read there already would come to it again. A position that no record can have is not one of its own.
+            let there = there.get(&tp).filter(|there| there.offset <= end);
+            let is_behind = |offset| there.is_some_and(|there| offset < there.offset);
+            let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
+            // What the group has read and we have not mirrored yet is for the next time.
+            match trail.translate(committed.offset.min(*at), end) {
+                Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
+                Some(offset) if is_there(offset) => {}
+                Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
+                None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
+                None => self.miss(Missing::Group(group.to_owned()), too_old(group, &tp, committed.offset)),
+            }
+        }
+        if offsets.is_empty() {
+            return Ok(false);
+        }
+        let outcomes = admin.commit_group_offsets(group, &offsets, None).await?;
+        let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
+        if is_refused(ErrorCode::GroupIdNotFound) {
+            let message =
+                format!("group {group} is not moved: the target has a group of that name which takes no commits (a share group?)");
+            self.miss(Missing::Group(group.to_owned()), Failure::failed("group_type", message));
+            return Ok(false);
+        }
+        if is_refused(ErrorCode::UnknownMemberId) {
+            // It runs in the target already, and knows better.
+            if self.active.borrow_mut().insert(group.to_owned()) {
+                self.talk.warn(format!("group {group} has members in the target and is left alone"));
+            }
+            return Ok(false);
+        }
+        outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("in the target")?;
+        Ok(true)
     }
 
     /// Where the source was cut below a position since that was committed, the group has not read what has those offsets now. Positions
     /// whose leader does not say are taken out, and it gives why.
-    fn back_to_cuts(&self, positions: &mut Positions, settled: &Settled) -> anyhow::Result<Option<ClientError>> {
+    async fn back_to_cuts(&self, positions: &mut Positions, settled: &Settled) -> Result<Option<ClientError>, ClientError> {
         let mut why = None;
         let is_ours = |tp, epoch| settled.get(tp).is_some_and(|(_, trail)| trail.epoch == Some(epoch));
         let other = positions.iter().filter_map(|(tp, at)| Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?)));
-        for (tp, found) in self.from.wait(self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()))? {
+        for (tp, found) in self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()).await? {
             match found {
                 Ok(None) => {}
                 Ok(Some((_, end))) => _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end)),

@@ -408,6 +408,11 @@ impl Mirror {
 
     /// Everything before these positions is stored in the target. Gives the topics among them that the source does not have any more.
     fn commit(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
+        self.from.wait(self.commit_together(settled))
+    }
+
+    /// The same for who does it beside other commits.
+    async fn commit_together(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
         let offset = |(tp, (at, trail)): (&TopicPartition, &(Offset, Trail))| {
             (tp.clone(), CommittedOffset { metadata: trail.encode(METADATA_BYTES_MAX), ..CommittedOffset::at(*at) })
         };
@@ -416,7 +421,7 @@ impl Mirror {
         if offsets.is_empty() {
             return Ok(gone);
         }
-        for (tp, outcome) in self.from.wait(self.from.client.admin().commit_group_offsets(&self.name, &offsets, Some(NOTES_KEPT_FOR)))? {
+        for (tp, outcome) in self.from.client.admin().commit_group_offsets(&self.name, &offsets, Some(NOTES_KEPT_FOR)).await? {
             match outcome {
                 Err(error) if is_gone(&error) => {
                     gone.insert(tp.topic);

@@ -1,9 +1,10 @@
 //! The target's topics: made, grown and set as the source's are. Must never know a record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context;
-use klog::client::{AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, NewTopic, PartitionInfo, TopicInfo};
+use klog::client::{
+    AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, NewTopic, PartitionInfo, TopicInfo, try_together,
+};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::{Mirror, Settings, is_gone};
@@ -15,102 +16,122 @@ const SETTINGS_AT_ONCE: usize = 20;
 /// What brokers say before the name of a setting that they do not have.
 const UNKNOWN_SETTING: &str = "Unknown topic config name: ";
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Source,
+    Target,
+}
+
 impl Mirror {
     /// Gives the topics that the target has then. One that it does not take is told, and the others are mirrored.
     pub(super) fn make_all(&self, topics: Vec<TopicInfo>, target: &Cluster) -> anyhow::Result<Vec<TopicInfo>> {
-        let mut made = Vec::new();
-        for topic in topics {
-            let like = match like(&self.from, &topic) {
-                Err(error) if error.downcast_ref().is_some_and(is_gone) => {
-                    self.lose(&topic.name)?;
-                    continue;
-                }
-                like => like,
-            };
-            let outcome = like.and_then(|like| {
-                let settings = like.configs.clone();
-                self.make(&topic, like, target.topics.get(&topic.name)).map(|()| settings)
-            });
-            match outcome.with_context(|| format!("topic '{}' in the target", topic.name)) {
-                Ok(settings) => {
-                    self.forget_settings(|name| *name == topic.name);
-                    self.settings.borrow_mut().push_back((topic.name.clone(), settings));
-                    made.push(topic);
-                }
-                Err(error) => self.refuse(&topic.name, error)?,
-            }
-        }
-        Ok(made)
+        let is_new = |topic: &TopicInfo| !target.topics.contains_key(&topic.name);
+        let topics = topics.into_iter().map(|topic| (topic, NewTopic::default())).collect();
+        let topics = self.for_all(Side::Source, topics, async |topic, new| {
+            // How many replicas there can be is the target's affair.
+            *new = NewTopic { replicas: self.replicas, ..like(&self.from.client, topic).await? };
+            Ok(())
+        })?;
+        // A topic that we may not see looks like one that is gone, but cannot be made: what is noted of it stays true.
+        let topics =
+            self.for_all(Side::Target, topics, async |topic, new| if is_new(topic) { Ok(self.create(new, true).await?) } else { Ok(()) })?;
+        // What earlier runs noted was true of a topic that the target does not have any more. It goes first: a run that ends between
+        // both would leave the next one with a topic that lacks those records for good.
+        let topics = self.for_all(Side::Source, topics, async |topic, _| {
+            let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
+            let anew = topic.partitions.iter().filter(|_| is_new(topic)).map(|partition| (tp(partition), (Offset::ZERO, Trail::default())));
+            self.commit_together(&anew.collect()).await.map(drop)
+        })?;
+        let topics = self.for_all(Side::Target, topics, async |topic, new| self.make(topic, new, target.topics.get(&topic.name)).await)?;
+        let made: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
+        self.forget_settings(|name| made.contains(name));
+        self.settings.borrow_mut().extend(topics.iter().map(|(topic, new)| (topic.name.clone(), new.configs.clone())));
+        Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Takes one step on one side for all topics together, and gives those for which it went well.
+    fn for_all(
+        &self,
+        side: Side,
+        topics: Vec<(TopicInfo, NewTopic)>,
+        step: impl AsyncFn(&TopicInfo, &mut NewTopic) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Vec<(TopicInfo, NewTopic)>> {
+        let (session, name) = match side {
+            Side::Source => (&self.from, "source"),
+            Side::Target => (&self.to, "target"),
+        };
+        let each = topics.into_iter().map(async |(topic, mut new)| match step(&topic, &mut new).await {
+            Ok(()) => Ok(Some((topic, new))),
+            Err(error) if side == Side::Source && error.downcast_ref().is_some_and(is_gone) => self.lose(&topic.name).map(|()| None),
+            Err(error) => self.refuse(&topic.name, error.context(format!("topic '{}' in the {name}", topic.name))).map(|()| None),
+        });
+        Ok(session.wait(try_together(each))?.into_iter().flatten().collect())
+    }
+
+    async fn create(&self, new: &NewTopic, validate_only: bool) -> Result<(), ClientError> {
+        self.with_known(&new.configs, async |configs| {
+            let outcomes = self.to.client.admin().create_topics(&[NewTopic { configs, ..new.clone() }], validate_only).await?;
+            outcomes.into_iter().try_for_each(|(_, outcome)| outcome.map(drop))
+        })
+        .await
     }
 
     /// The topic in the target has the partitions and the settings of the source's.
-    fn make(&self, topic: &TopicInfo, like: NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
-        let admin = self.to.client.admin();
+    async fn make(&self, topic: &TopicInfo, new: &NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
+        let client = &self.to.client;
         let Some(there) = there else {
-            // How many replicas there can be is the target's affair.
-            let create = |validate_only| {
-                self.with_known(&like.configs, |configs| {
-                    let new = [NewTopic { replicas: self.replicas, configs, ..like.clone() }];
-                    self.to.wait(admin.create_topics(&new, validate_only))?.into_iter().try_for_each(|(_, outcome)| outcome.map(drop))
-                })
-            };
-            // A topic that we may not see looks like one that is gone, but cannot be made: what is noted of it stays true.
-            create(true)?;
-            // What earlier runs noted was true of a topic that the target does not have any more. It goes first: a run that ends between
-            // both would leave the next one with a topic that lacks those records for good.
-            let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            self.commit(&topic.partitions.iter().map(|partition| (tp(partition), (Offset::ZERO, Trail::default()))).collect())?;
-            match create(false) {
+            match self.create(new, false).await {
                 // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
                 Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
                 made => made?,
             }
-            self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
+            client.topic_made(&topic.name, topic.partitions.len()).await?;
             return Ok(());
         };
         if there.partitions.len() < topic.partitions.len() {
-            self.to.wait(admin.create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false))?;
-            self.to.wait(self.to.client.topic_made(&topic.name, topic.partitions.len()))?;
+            client.admin().create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false).await?;
+            client.topic_made(&topic.name, topic.partitions.len()).await?;
         }
-        if like.configs.is_empty() {
+        if new.configs.is_empty() {
             return Ok(());
         }
         // Nothing is set again that is so already: brokers before 2.3 cannot change single settings. Where the target does not say, all are set.
-        let mut before = own_settings(&self.to, &topic.name).unwrap_or_default();
-        before.retain(|name, _| like.configs.contains_key(name));
-        self.change(&topic.name, &before, &like.configs)
+        let mut before = own_settings(client, &topic.name).await.unwrap_or_default();
+        before.retain(|name, _| new.configs.contains_key(name));
+        Ok(self.change(&topic.name, &before, &new.configs).await?)
     }
 
     /// Does in the target what was done in the source. What the target alone has stays: somebody may have meant it.
-    fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> anyhow::Result<()> {
+    async fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> Result<(), ClientError> {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
-        let done = self.with_known(&set.chain(unset).collect(), |changes| {
+        self.with_known(&set.chain(unset).collect(), async |changes| {
             let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
             if changes.is_empty() {
                 return Ok(());
             }
-            self.to.wait(self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false))
-        });
-        Ok(done?)
+            self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false).await
+        })
+        .await
     }
 
     /// Does `work` with those of the settings that the target knows. It names one that it does not at a time, and only in words.
-    fn with_known<T: Clone>(
+    async fn with_known<T: Clone>(
         &self,
         settings: &BTreeMap<String, T>,
-        work: impl Fn(BTreeMap<String, T>) -> Result<(), ClientError>,
+        work: impl AsyncFn(BTreeMap<String, T>) -> Result<(), ClientError>,
     ) -> Result<(), ClientError> {
         loop {
             let mut known = settings.clone();
             known.retain(|name, _| !self.unknown_settings.borrow().contains(name));
-            let Err(error) = work(known.clone()) else { return Ok(()) };
+            let Err(error) = work(known.clone()).await else { return Ok(()) };
             let words = error.to_string();
             let named = words.split_once(UNKNOWN_SETTING).and_then(|(_, rest)| rest.split_whitespace().next());
             let Some(name) = named.filter(|name| known.contains_key(*name)) else { return Err(error) };
-            self.talk.warn(format!("the target has no setting {name}: topics are mirrored without it"));
-            self.unknown_settings.borrow_mut().insert(name.to_owned());
+            if self.unknown_settings.borrow_mut().insert(name.to_owned()) {
+                self.talk.warn(format!("the target has no setting {name}: topics are mirrored without it"));
+            }
         }
     }
 
@@ -119,15 +140,16 @@ impl Mirror {
         let mut looked_at = self.settings.borrow_mut();
         for _ in 0..looked_at.len().min(SETTINGS_AT_ONCE) {
             let Some((topic, before)) = looked_at.pop_front() else { break };
-            let changed = own_settings(&self.from, &topic).and_then(|now| self.change(&topic, &before, &now).map(|()| now));
+            let now = self.from.wait(own_settings(&self.from.client, &topic));
+            let changed = now.and_then(|now| self.to.wait(self.change(&topic, &before, &now)).map(|()| now));
             match changed {
                 Ok(now) => looked_at.push_back((topic, now)),
                 // Whoever reads it hears that it is gone, where it is.
-                Err(error) if error.downcast_ref().is_some_and(is_gone) => looked_at.push_back((topic, before)),
+                Err(error) if is_gone(&error) => looked_at.push_back((topic, before)),
                 Err(error) => {
                     // It is tried again: somebody may give us the right to it.
                     looked_at.push_back((topic.clone(), before));
-                    self.refuse(&topic, error.context(format!("settings of topic '{topic}'")))?;
+                    self.refuse(&topic, anyhow::Error::from(error).context(format!("settings of topic '{topic}'")))?;
                 }
             }
         }

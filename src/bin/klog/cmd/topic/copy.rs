@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics};
+use klog::client::{
+    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics,
+};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
@@ -61,7 +63,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         None => {
             let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-            let mut new = like(&session, &source)?;
+            let mut new = session.wait(like(&session.client, &source))?;
             new.name = to.to_string();
             new.partitions = Some(count);
             new.replicas = replicas.or(new.replicas);
@@ -170,18 +172,19 @@ fn done(
 }
 
 /// A topic with the partitions, replicas and own settings of another one.
-pub fn like(session: &Session, topic: &TopicInfo) -> anyhow::Result<NewTopic> {
+pub async fn like(client: &Client, topic: &TopicInfo) -> Result<NewTopic, ClientError> {
     Ok(NewTopic {
         name: topic.name.to_string(),
         partitions: i32::try_from(topic.partitions.len()).ok(),
         replicas: topic.partitions.iter().map(|partition| partition.replicas.len()).max().and_then(|count| i16::try_from(count).ok()),
-        configs: own_settings(session, &topic.name)?,
+        configs: own_settings(client, &topic.name).await?,
         ..NewTopic::default()
     })
 }
 
 /// What was set for a topic alone.
-pub fn own_settings(session: &Session, topic: &TopicName) -> anyhow::Result<BTreeMap<String, String>> {
-    let own = session.topic_settings(topic.as_str())?.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
+pub async fn own_settings(client: &Client, topic: &TopicName) -> Result<BTreeMap<String, String>, ClientError> {
+    let all = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
+    let own = all.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
     Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }
