@@ -143,8 +143,12 @@ fn a_group_goes_on_where_its_reader_stopped() {
 #[test]
 fn failures_say_what_to_do() {
     let node = Node::start_with(&["--set", "auto.create.topics.enable=false"]);
+    let long = "x".repeat(40_000);
     for (arguments, status, told) in [
         (&["consume", "nothing", "-e"][..], 1, "topic 'nothing' does not exist"),
+        (&["group", "describe", &long], 2, "32767 bytes"),
+        (&["topic", "list", "-X", &format!("client.id={long}")], 2, "32767 bytes"),
+        (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 or more"),
         (&["produce", "nothing"], 1, "--create makes it"),
         (&["consume", "t", "-o", "foo"], 2, "'foo' is not a position"),
         (&["consume", "t", "-o", "@12:30"], 2, "'@12:30' is not a position"),

@@ -7,6 +7,7 @@ use super::error::ConfigError;
 use super::producer::Partitioner;
 use super::security::SecurityConfig;
 use crate::access::{Password, SaslMechanism};
+use crate::types::limits;
 
 /// Settings of a client. Times are Kafka's milliseconds as [`Duration`]s; every default is Kafka's unless it says otherwise.
 #[derive(Clone, Debug, PartialEq)]
@@ -306,9 +307,13 @@ impl ClientConfig {
             return Err(ConfigError::Unknown { key: key.to_owned(), near: nearest(key) });
         };
         let mut changed = self.clone();
-        (property.apply)(&mut changed, value.trim()).ok_or_else(|| ConfigError::BadValue {
+        // Spaces are part of a name or a password. The end of the line that it was read from is not.
+        let is_verbatim = [NAME, PASSWORD].contains(&property.expects);
+        let text = if is_verbatim { value.trim_end_matches(['\r', '\n']) } else { value.trim() };
+        let fits = property.expects != NAME || text.len() <= limits::TEXT_BYTES_MAX;
+        fits.then(|| (property.apply)(&mut changed, text)).flatten().ok_or_else(|| ConfigError::BadValue {
             key: property.key,
-            value: if property.is_secret() { "…".to_owned() } else { value.to_owned() },
+            value: if property.is_secret() || !fits { "…".to_owned() } else { value.to_owned() },
             expected: property.expects.to_owned(),
         })?;
         *self = changed;
@@ -318,6 +323,8 @@ impl ClientConfig {
 
 const MS: &str = "milliseconds, 0 or more";
 const BYTES: &str = "bytes, 1 to 2147483647";
+const NAME: &str = "a name of up to 32767 bytes";
+const PASSWORD: &str = "a password";
 const SWITCH: &str = "true or false";
 const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
 const PEM: &str = "a file in PEM";
@@ -359,8 +366,8 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property { key: "buffer.memory", expects: BYTES, apply: |c, v| put(&mut c.producer.buffer_bytes, size(v)) },
     Property { key: "check.crcs", expects: SWITCH, apply: |c, v| put(&mut c.consumer.check_crcs, switch(v)) },
-    Property { key: "client.id", expects: "a name", apply: |c, v| put(&mut c.client_id, Some(v.to_owned())) },
-    Property { key: "client.rack", expects: "a name", apply: |c, v| put(&mut c.rack, Some(v.to_owned())) },
+    Property { key: "client.id", expects: NAME, apply: |c, v| put(&mut c.client_id, Some(v.to_owned())) },
+    Property { key: "client.rack", expects: NAME, apply: |c, v| put(&mut c.rack, Some(v.to_owned())) },
     Property {
         key: "compression.gzip.level",
         expects: "1 to 9, for compression.type gzip",
@@ -405,10 +412,10 @@ pub const PROPERTIES: &[Property] = &[
     Property { key: "fetch.max.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_max, bytes(v)) },
     Property { key: "fetch.max.wait.ms", expects: MS, apply: |c, v| put(&mut c.consumer.fetch_wait_max, ms(v)) },
     Property { key: "fetch.min.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_min, bytes(v)) },
-    Property { key: "group.id", expects: "a name", apply: |c, v| put(&mut c.consumer.group_id, Some(Some(v.to_owned()))) },
+    Property { key: "group.id", expects: NAME, apply: |c, v| put(&mut c.consumer.group_id, Some(Some(v.to_owned()))) },
     Property {
         key: "group.instance.id",
-        expects: "a name",
+        expects: NAME,
         apply: |c, v| put(&mut c.consumer.instance_id, (!v.is_empty()).then(|| Some(v.to_owned()))),
     },
     Property {
@@ -448,7 +455,11 @@ pub const PROPERTIES: &[Property] = &[
         apply: |c, v| put(&mut c.producer.in_flight_max, size(v).filter(|n| (1..=5).contains(n))),
     },
     Property { key: "max.partition.fetch.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.partition_bytes_max, bytes(v)) },
-    Property { key: "max.poll.interval.ms", expects: MS, apply: |c, v| put(&mut c.consumer.poll_interval_max, ms(v)) },
+    Property {
+        key: "max.poll.interval.ms",
+        expects: "milliseconds, 1 or more",
+        apply: |c, v| put(&mut c.consumer.poll_interval_max, ms(v).filter(|ms| !ms.is_zero())),
+    },
     Property { key: "max.request.size", expects: BYTES, apply: |c, v| put(&mut c.producer.request_bytes_max, size(v)) },
     Property { key: "metadata.max.age.ms", expects: MS, apply: |c, v| put(&mut c.metadata_age_max, ms(v)) },
     Property {
@@ -490,8 +501,8 @@ pub const PROPERTIES: &[Property] = &[
         expects: MECHANISMS,
         apply: |c, v| put(&mut c.security.mechanism, SaslMechanism::of_name(v).map(Some)),
     },
-    Property { key: "sasl.password", expects: "a password", apply: |c, v| put(&mut c.security.password, Some(Password::new(v))) },
-    Property { key: "sasl.username", expects: "a name", apply: |c, v| put(&mut c.security.username, Some(v.to_owned())) },
+    Property { key: "sasl.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.password, Some(Password::new(v))) },
+    Property { key: "sasl.username", expects: NAME, apply: |c, v| put(&mut c.security.username, Some(v.to_owned())) },
     Property { key: "security.protocol", expects: "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", apply: |c, v| c.security.set_protocol(v) },
     Property { key: "session.timeout.ms", expects: MS, apply: |c, v| put(&mut c.consumer.session_timeout, ms(v)) },
     Property { key: "socket.connection.setup.timeout.ms", expects: MS, apply: |c, v| put(&mut c.connect_timeout, ms(v)) },
@@ -644,5 +655,12 @@ mod tests {
     #[test]
     fn the_table_is_sorted() {
         assert!(PROPERTIES.is_sorted_by_key(|property| property.key));
+    }
+
+    #[test]
+    fn names_and_passwords_keep_their_spaces() {
+        assert_eq!(check("group.id", " g ").expect("known").consumer.group_id.as_deref(), Some(" g "));
+        assert_eq!(check("sasl.password", "pw \r\n").expect("known").security.password, Password::new("pw "));
+        assert_eq!(check("linger.ms", " 20 ").expect("known").producer.linger, Some(Duration::from_millis(20)));
     }
 }

@@ -301,7 +301,12 @@ impl Connection {
     ) -> Result<Pending<R>, ClientError> {
         let correlation = self.next_correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let header = RequestHeader { key: R::KEY.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) };
-        let parts = frame_parts(encode_request(&header, request), slots);
+        let encoded = encode_request(&header, request);
+        if encoded.has_long_text {
+            // A broker would close the connection, which looks like one that is away.
+            return Err(ClientError::Usage("a name or value has more than 32767 bytes, which the protocol cannot carry"));
+        }
+        let parts = frame_parts(encoded, slots);
         let (sender, answer) = oneshot::channel();
         let written = Arc::default();
         let outgoing = Outgoing { correlation, parts, answer: sender, is_answered, written: Arc::clone(&written) };

@@ -152,7 +152,7 @@ pub enum ClientError {
         /// Where the log ends that both sides share.
         end: i64,
     },
-    /// A call that needs a group on a consumer without one, or an assignment made by hand on a member of a group.
+    /// A call that needs a group on a consumer without one, an assignment made by hand on a member of a group, or a text that is too long.
     #[error("{0}")]
     Usage(&'static str),
     /// A name that no topic can have.

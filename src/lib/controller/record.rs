@@ -259,7 +259,7 @@ impl Record {
 }
 
 fn body(kind: u8, body: &impl Wire) -> Vec<u8> {
-    let mut out = Writer { bytes: vec![kind, VERSION], gaps: Vec::new() };
+    let mut out = Writer { bytes: vec![kind, VERSION], ..Writer::default() };
     body.put(BODY, &mut out);
     out.bytes
 }

@@ -157,6 +157,8 @@ pub struct Writer {
     pub bytes: Vec<u8>,
     /// What belongs between those bytes, in rising order of position.
     pub gaps: Vec<Gap>,
+    /// Whether a text had more than [`limits::TEXT_BYTES_MAX`], which no broker takes. In a version that cannot hold it, it was cut.
+    pub has_long_text: bool,
 }
 
 impl Writer {
@@ -178,7 +180,7 @@ impl Writer {
         if v.flexible {
             self.put_uvarint(length.map_or(0, |n| to_u32(n) + 1));
         } else if narrow {
-            let n = length.map_or(-1, |n| i16::try_from(n).expect("callers keep strings of old versions below 32 KiB"));
+            let n = length.map_or(-1, |n| i16::try_from(n).expect("strings of old versions are cut to fit"));
             self.put(&n.to_be_bytes());
         } else {
             let n = length.map_or(-1, |n| i32::try_from(n).expect("callers keep arrays and byte strings below 2 GiB"));
@@ -262,8 +264,13 @@ macro_rules! by_length {
 by_length!([] String);
 impl Nullable for String {
     fn put_nullable(value: Option<&Self>, v: Version, out: &mut Writer) {
-        out.put_length(v, true, value.map(String::len));
-        out.put(value.map_or(&[], |text| text.as_bytes()));
+        let mut text = value.map(String::as_str);
+        if let Some(long) = text.filter(|text| limits::TEXT_BYTES_MAX < text.len()) {
+            out.has_long_text = true;
+            text = Some(if v.flexible { long } else { &long[..long.floor_char_boundary(limits::TEXT_BYTES_MAX)] });
+        }
+        out.put_length(v, true, text.map(str::len));
+        out.put(text.unwrap_or_default().as_bytes());
     }
     fn get_nullable(v: Version, input: &mut Reader) -> Result<Option<Self>, DecodeError> {
         let Some(n) = input.length(v, true)? else { return Ok(None) };
