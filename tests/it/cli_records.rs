@@ -146,10 +146,14 @@ fn failures_say_what_to_do() {
     let long = "x".repeat(40_000);
     for (arguments, status, told) in [
         (&["consume", "nothing", "-e"][..], 1, "topic 'nothing' does not exist"),
-        (&["group", "describe", &long], 2, "32767 bytes"),
+        (&["group", "describe", &long], 1, "32767 bytes"),
         (&["topic", "list", "-X", &format!("client.id={long}")], 2, "32767 bytes"),
         (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 or more"),
         (&["produce", "nothing"], 1, "--create makes it"),
+        (&["consume", "t", "-p", "0-200000"], 2, "no more than 100000 partitions"),
+        (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "inside of %h"),
+        (&["produce", "t", "-f", "%k{18446744073709551615}%v"], 2, "modifier"),
+        (&["bench", "produce", "--size", "18446744073709551615"], 2, "at most 104857600 bytes"),
         (&["consume", "t", "-o", "foo"], 2, "'foo' is not a position"),
         (&["consume", "t", "-o", "@12:30"], 2, "'@12:30' is not a position"),
         (&["consume", "t", "-f", "%q"], 2, "unknown verb %q"),
@@ -159,9 +163,10 @@ fn failures_say_what_to_do() {
     ] {
         let output = klog(&node, arguments, b"x\n");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(status), "{arguments:?}: {stderr}");
-        assert!(stderr.contains(told), "{arguments:?}: {stderr}");
-        assert!(output.stdout.is_empty(), "{arguments:?}");
+        let typed = arguments.join(" ");
+        assert_eq!(output.status.code(), Some(status), "{typed:.100}: {stderr:.1000}");
+        assert!(stderr.contains(told), "{typed:.100}: {stderr:.1000}");
+        assert!(output.stdout.is_empty(), "{typed:.100}");
     }
     let output = klog(&node, &["consume", "nothing", "-e", "--json"], b"");
     let error: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();

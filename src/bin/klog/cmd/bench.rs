@@ -10,7 +10,7 @@ use anyhow::Context;
 use clap::ArgMatches;
 use hdrhistogram::Histogram;
 use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer};
-use klog::types::{TopicName, TopicPartition};
+use klog::types::{TopicName, TopicPartition, limits};
 use serde_json::{Value, json};
 
 use super::flags::{number, text};
@@ -52,9 +52,17 @@ struct Load {
     rate: Option<u32>,
 }
 
+/// `--size`: the bytes of a record's value.
+fn size(matches: &ArgMatches) -> Result<usize, Failure> {
+    match number(matches, "size")?.unwrap_or(100) {
+        size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
+        size => Err(Failure::usage(format!("--size {size}: a request has at most {} bytes", limits::FRAME_BYTES_MAX))),
+    }
+}
+
 impl Load {
     fn read(matches: &ArgMatches, count: u64) -> Result<Load, Failure> {
-        let load = Load { count: number(matches, "count")?.unwrap_or(count), size: number(matches, "size")?.unwrap_or(100), rate: None };
+        let load = Load { count: number(matches, "count")?.unwrap_or(count), size: size(matches)?, rate: None };
         match load.count {
             0 => Err(Failure::usage("-c 0: there is nothing to measure")),
             _ => Ok(load),

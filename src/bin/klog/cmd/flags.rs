@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::ArgMatches;
-use klog::types::BrokerId;
+use klog::types::{BrokerId, limits};
 use regex::Regex;
 
 use crate::exit::Failure;
@@ -43,7 +43,11 @@ pub fn parse_partitions(list: &str) -> Result<BTreeSet<i32>, Failure> {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         let first: i32 = first.parse().ok().filter(|first| 0 <= *first).ok_or_else(refused)?;
         let last: i32 = last.parse().ok().filter(|last| first <= *last).ok_or_else(refused)?;
-        partitions.extend(first..=last);
+        partitions.extend((first..=last).take(limits::NAMED_PARTITIONS_MAX + 1));
+        if limits::NAMED_PARTITIONS_MAX < partitions.len() {
+            let message = format!("'{item}': no more than {} partitions can be named", limits::NAMED_PARTITIONS_MAX);
+            return Err(Failure::usage(message).hint("where none is named, all are meant"));
+        }
     }
     Ok(partitions)
 }
@@ -83,7 +87,7 @@ mod tests {
         for (text, expected) in [("0", &[0][..]), ("2,0", &[0, 2]), ("1-3,7", &[1, 2, 3, 7])] {
             assert_eq!(parse_partitions(text).unwrap().into_iter().collect::<Vec<_>>(), expected, "{text}");
         }
-        for text in ["", "-1", "x", "3-1", "1,,2", "1-"] {
+        for text in ["", "-1", "x", "3-1", "1,,2", "1-", "0-100000"] {
             assert!(parse_partitions(text).is_err(), "{text}");
         }
     }

@@ -306,6 +306,9 @@ pub fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str), String
         }
         if depth == 0 {
             let content = &inner[..at];
+            if letter == 'h' && content.replace("%%", "").contains("%h{") {
+                return Err("%h{…} inside of %h{…}".to_owned());
+            }
             let word = content.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') && !content.is_empty();
             return match word || matches!(letter, 'h' | 'd') {
                 true => Ok((Some(content), &inner[at + 1..])),

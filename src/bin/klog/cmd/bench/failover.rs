@@ -61,7 +61,7 @@ struct Place {
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let rounds: u32 = number(matches, "rounds")?.unwrap_or(5);
     let rate: u32 = number(matches, "rate")?.unwrap_or(500);
-    let size: usize = number(matches, "size")?.unwrap_or(100);
+    let size = super::size(matches)?;
     if rounds == 0 || rate == 0 {
         return Err(Failure::usage("there is nothing to measure without rounds and records").into());
     }
