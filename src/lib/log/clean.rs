@@ -116,6 +116,10 @@ pub enum LastOfProducer {
     },
 }
 
+/// From a hundred years on, tombstones get no horizon. The times of a batch's records are written as their distance from it, which some clients
+/// hold in nanoseconds (292 years); and a horizon stays when the setting is lowered again.
+const FOR_EVER_MS: i64 = 100 * 365 * 24 * 3_600_000;
+
 /// One run over the batches of a log, from its start, in order of offset.
 #[derive(Debug)]
 pub struct Cleaner<'a> {
@@ -219,7 +223,10 @@ impl<'a> Cleaner<'a> {
 
     fn horizon(&self, header: &BatchHeader) -> Horizon {
         if !header.attributes.has_delete_horizon() {
-            Horizon::New(self.rules.now.0.saturating_add(self.rules.delete_retention_ms))
+            match self.rules.delete_retention_ms {
+                FOR_EVER_MS.. => Horizon::Ahead,
+                ms => Horizon::New(self.rules.now.0.saturating_add(ms)),
+            }
         } else if header.base_timestamp <= self.rules.now.0 && !self.rules.keeps_ends {
             Horizon::Passed
         } else {
@@ -426,6 +433,14 @@ mod tests {
         let third = clean(&second, rules(WallMs(NOW.0 + RETENTION)));
         assert_eq!(show(&third), "1-2[2:b=1]");
         assert!(!BatchView::first(&third).expect("a batch").header().attributes.has_delete_horizon());
+    }
+
+    #[test]
+    fn a_tombstone_that_is_kept_for_ever_gets_no_horizon() {
+        let log = plain(0, "a b=1");
+        for delete_retention_ms in [FOR_EVER_MS, i64::MAX] {
+            assert_eq!(clean(&log, CleanRules { delete_retention_ms, ..rules(NOW) }), log);
+        }
     }
 
     #[test]
