@@ -55,7 +55,11 @@ pub async fn flush_closed(node: Arc<Node>) {
 pub async fn compaction(node: Arc<Node>) {
     let mut has_failed = false;
     while node.settings().cleaner {
-        tokio::time::sleep(Duration::from_millis(node.settings().cleaner_rest_ms)).await;
+        let began = node.clock().tick();
+        // The rest may be shortened meanwhile.
+        while let left_ms @ 1.. = began.plus_ms(node.settings().cleaner_rest_ms).ms_since(node.clock().tick()) {
+            tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_EVERY)).await;
+        }
         if !node.is_up_to_date() {
             continue;
         }

@@ -310,7 +310,8 @@ impl Log {
             if clean_to < next.base {
                 dirty += segment.bytes_len;
                 if let Some(most) = topic.max_compaction_lag_ms.filter(|_| !late) {
-                    late = most < now.0.saturating_sub(segment.oldest_time(&self.folder).map_err(failed)?);
+                    let oldest = segment.oldest_time(&self.folder).map_err(failed)?;
+                    late = most < now.0.saturating_sub(segment.held_since.map_or(oldest, |since| since.0.min(oldest)));
                 }
             }
             end = next.base;

@@ -108,6 +108,7 @@ impl Log {
         let write_back = self.appender.as_mut().filter(|_| !is_behind).and_then(Appender::write_back);
         let keeps_spare = self.spare_is_needed(now);
         // What cannot be written now (a full disk, most likely) is tried again, and must not keep old segments from going: they make room.
+        let _ = self.roll_for_compaction(now);
         let _ = self.save_or_cool();
         let start = self.start;
         let mut removal = self.retain(now, high_watermark, retention)?;
@@ -126,6 +127,17 @@ impl Log {
             self.expired_at = now;
             self.producers.expire(now, expiry_ms);
         }
+    }
+
+    /// Keeps `max.compaction.lag.ms` where no append comes to close the segment: what a tombstone deletes is to go in time. By the times of
+    /// the records, each that comes with an old one would have all of the log compacted again.
+    fn roll_for_compaction(&mut self, now: WallMs) -> io::Result<()> {
+        if self.active().bytes_len == 0 || self.poisoned {
+            return Ok(());
+        }
+        let age_ms = now.0.saturating_sub(self.active_mut().held_since.get_or_insert(now).0);
+        let topic = &self.config.topic;
+        if topic.compact && topic.max_compaction_lag_ms.is_some_and(|most| most < age_ms) { self.roll(now) } else { Ok(()) }
     }
 
     /// Leaves indexes and a snapshot where much was appended, and gives back window and files where nothing was.

@@ -318,6 +318,7 @@ impl Log {
             |noted| Ok(from == ScanFrom::LastEntry && is_youngest(&mut pieces, position, self.end, noted)?),
         )?;
         segment.first_timestamp = first_header(&file)?.map(|first| first.max_timestamp).filter(|first| 0 <= *first);
+        segment.held_since = segment.first_timestamp.map(|first| WallMs(first).min(segment.made));
         // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
         let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {

@@ -67,6 +67,8 @@ pub(super) struct Segment {
     pub(super) aborted: TxnIndex,
     /// Largest timestamp of the first batch: the age of a segment that is rolled by time counts from it.
     pub(super) first_timestamp: Option<i64>,
+    /// Since when it has held records, to about a second: by our clock, not by a producer's, but for what a start finds.
+    pub(super) held_since: Option<WallMs>,
     /// When the segment was made, or opened by this run: it is rolled by that where no batch has a timestamp.
     pub(super) made: WallMs,
     /// How many bytes it had then.
@@ -135,6 +137,7 @@ impl Segment {
             times: TimeIndex::new(lens.timeindex),
             aborted: TxnIndex::new(lens.txnindex),
             first_timestamp: None,
+            held_since: None,
             made,
             bytes_found: lens.log,
             youngest: OnceLock::new(),
@@ -310,7 +313,7 @@ impl Segment {
         self.bytes_since_entry = since;
         self.set_youngest(youngest);
         if self.bytes_len == 0 {
-            self.first_timestamp = None;
+            (self.first_timestamp, self.held_since) = (None, None);
         }
         Ok(())
     }

@@ -269,6 +269,31 @@ fn what_is_to_be_compacted_soon_does_not_wait_for_a_full_segment() {
     }
 }
 
+#[test]
+fn what_is_to_be_compacted_soon_does_not_wait_for_another_append() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = config(&[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "1000"), ("min.cleanable.dirty.ratio", "1")]);
+    let mut log = open(folder.path(), &config, CLEAN);
+    let segments_after = |log: &mut Log, after_ms: i64| {
+        log.housekeeping(WallMs(NOW.0 + after_ms), log.end(), false).expect("nothing fails");
+        log.segments_count()
+    };
+    // Whatever a producer's clock says.
+    for timestamp in [NOW.0, 1, NOW.0 + 1_000_000] {
+        log.append_as_leader(&batch(&[b"one"], timestamp), epoch(0), NOW).expect("appends");
+        let count = log.segments_count();
+        assert_eq!([0, 1000, 1001, 9000].map(|after_ms| segments_after(&mut log, after_ms)), [count, count, count + 1, count + 1]);
+        let job = log.compact_job(WallMs(NOW.0 + 1001), log.end()).expect("a job").expect("is due");
+        job.run(|made| log.compacted(made)).expect("runs");
+    }
+    // A start does not begin the wait anew.
+    log.append_as_leader(&batch(&[b"two"], NOW.0 - 900), epoch(0), NOW).expect("appends");
+    log.close(NOW).expect("closes");
+    let mut log = open(folder.path(), &config, CLEAN);
+    let count = log.segments_count();
+    assert_eq!([100, 101].map(|after_ms| segments_after(&mut log, after_ms)), [count, count + 1]);
+}
+
 /// Partitions that were made together, and are written to alike, close their segments at different times.
 #[test]
 fn segments_are_closed_before_their_time_by_chance() {
