@@ -150,6 +150,31 @@ fn a_session_hears_of_a_partition_that_it_has_long_had_nothing_from() {
 }
 
 #[test]
+fn a_fetch_that_waits_hears_at_once_that_one_of_its_topics_is_deleted() {
+    let node = Node::start();
+    let mut raw = Raw::connect(node.address()).unwrap();
+    raw.set_answer_max(LONG / 3);
+    // Without a session, and with one in which both are idle.
+    for session_epoch in [-1, 0] {
+        with_topic(&mut raw, "stays");
+        with_topic(&mut raw, "goes");
+        let topics = [fetch("stays", 0, 1, 0).topics, fetch("goes", 0, 1, 0).topics].concat();
+        let whole = FetchRequest { topics, session_epoch, ..fetch("", 0, 1, 0) };
+        let waiting = match raw.call(11, &whole).session_id {
+            0 => whole,
+            session_id => FetchRequest { session_id, session_epoch: 1, topics: Vec::new(), ..whole },
+        };
+        // The answer before it leaves when it waits.
+        raw.send_together(11, &[fetch("stays", 0, 1, 0), FetchRequest { max_wait_ms: i32::MAX, ..waiting }]).unwrap();
+        raw.read::<FetchRequest>(11).unwrap().unwrap();
+        crate::cli_records::ok(&node, &["topic", "delete", "goes", "-y"], b"");
+        let (_, answer) = raw.read::<FetchRequest>(11).unwrap().unwrap();
+        let gone = answer.responses.iter().find(|topic| topic.topic == "goes").unwrap();
+        assert_eq!(gone.partitions[0].error_code, ErrorCode::UnknownTopicOrPartition.code());
+    }
+}
+
+#[test]
 fn a_fetch_does_not_wait_for_more_than_it_can_get() {
     let node = Node::start();
     let mut raw = Raw::connect(node.address()).unwrap();

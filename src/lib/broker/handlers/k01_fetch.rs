@@ -87,6 +87,12 @@ struct Tried {
     on_disk_len: usize,
 }
 
+impl Tried {
+    fn unknown_count(&self) -> usize {
+        self.parts.iter().filter(|part| matches!(part, Part::Unknown(_))).count()
+    }
+}
+
 /// What a throttle of this node means for the replica that asks.
 struct Throttled {
     follower: BrokerId,
@@ -161,7 +167,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     // A replica is heard of in its idle partitions as often as if each of its fetches read them.
     let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
     let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    Step::Later(Box::pin(fetch.wait(deadline)))
+    Step::Later(Box::pin(fetch.wait(deadline, tried.unknown_count())))
 }
 
 fn isolation_of(level: i8) -> Option<Isolation> {
@@ -377,8 +383,8 @@ impl Fetch {
         watch
     }
 
-    /// Tries again whenever there may be more, and answers what there is at the deadline.
-    async fn wait(mut self, deadline: Tick) -> Answer<FetchResponse> {
+    /// Tries again whenever there may be more, and answers what there is at the deadline. `unknown_count` partitions were not there at the first try.
+    async fn wait(mut self, deadline: Tick, unknown_count: usize) -> Answer<FetchResponse> {
         let waiter = self.context.round.as_ref().map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
         let (cx, mut parked) = (Arc::clone(&self.cx), None);
         if let Reader::Replica(copying) = &mut self.by {
@@ -400,7 +406,9 @@ impl Fetch {
                 continue;
             }
             let is_released = !may_wait || parked.as_ref().is_some_and(Parked::is_released);
-            if !tried.hopeful || tried.urgent || self.bytes_min <= tried.bytes_len || timer.is_elapsed() || is_released {
+            // Who does not hear of a deletion would read on at the same offset in the next topic of that name.
+            let is_urgent = tried.urgent || unknown_count < tried.unknown_count();
+            if !tried.hopeful || is_urgent || self.bytes_min <= tried.bytes_len || timer.is_elapsed() || is_released {
                 drop(parked);
                 return self.answer(tried);
             }
