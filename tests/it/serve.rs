@@ -113,6 +113,22 @@ fn a_second_process_on_the_folder_is_refused() {
 }
 
 #[test]
+fn settings_that_could_not_hold_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    for (settings, told) in [
+        (&["log.cleaner.min.compaction.lag.ms=2", "log.cleaner.max.compaction.lag.ms=1"][..], "must not be more than"),
+        (&["group.consumer.session.timeout.ms=3000"], "at least 45000 (group.consumer.min.session.timeout.ms)"),
+        (&["max.connections.per.ip=0"], "lets no address in"),
+        (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
+    ] {
+        let mut arguments = vec!["--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()];
+        arguments.extend(settings.iter().flat_map(|setting| ["--set", setting]));
+        let text = refused(&arguments);
+        assert!(text.contains(told), "{text}");
+    }
+}
+
+#[test]
 fn a_node_that_cannot_join_says_why() {
     let (folder, other) = (tempfile::tempdir().unwrap(), crate::trio::Port::free());
     let port = other.address().to_string();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::access::{Authorizer, SaslMechanism, Windows};
+use crate::config::BrokerConfig;
 use crate::controller::ClusterImage;
 use crate::log::{DataFolder, FolderError};
 use crate::types::{BrokerId, Clock, SystemClock, TopicId, TopicPartition, Uuid, limits};
@@ -91,6 +92,7 @@ impl Node {
     /// Opens the data folder and the metadata quorum in it; nothing runs yet, and no partition is open. Blocks.
     /// `for_nodes`: where other nodes reach this one.
     pub(super) fn open(config: ServerConfig, for_nodes: Option<String>) -> Result<(Node, Parts), StartError> {
+        BrokerConfig::check(&config.settings)?;
         let sasl = sasl_of(&config)?;
         let tls = Tls::read(&config.settings).map_err(StartError::Tls)?;
         let authorizer = authorizer_of(&config.settings, config.first_user.as_ref().map(|user| user.name.as_str()))?;

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::client::peer::Secret;
-use crate::config::Settings;
+use crate::config::{ConfigError, Settings};
 use crate::log::FolderError;
 use crate::os::{accept_unpaced, inherited_listener};
 use crate::raft::RaftError;
@@ -134,6 +134,9 @@ pub enum StartError {
         "sasl.enabled.mechanisms is set and there is no user, so nobody could log in: name the first one (klog serve --first-user NAME)"
     )]
     NobodyCanLogIn,
+    /// Settings contradict each other.
+    #[error(transparent)]
+    Settings(#[from] ConfigError),
     /// What is set about TLS cannot be used.
     #[error("cannot speak TLS: {0}")]
     Tls(io::Error),

@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::keys::{RACK_AWARE, Scope, key};
+use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
 use super::value::{Value, address_counts};
-use super::{ConfigError, Settings};
+use super::{ConfigError, Settings, TopicConfig};
 
 /// What klog sets otherwise than Kafka does, as if it stood in the node's own file: a group that one developer starts must not wait for more
 /// members, and the quorum's leader says that it is there ten times as often as Kafka's voters ask, so a silent one is missed sooner.
 const KLOG_SETS: [(&str, &str); 2] = [("controller.quorum.election.timeout.ms", "500"), ("group.initial.rebalance.delay.ms", "0")];
+
+/// What is done again and again rests so long at least, whatever is set: an idle node is to be idle.
+const REST_MS_MIN: u8 = 10;
+/// A node reports so often within its session at least, or it would be fenced between two reports.
+const HEARTBEATS_PER_SESSION_MIN: u64 = 3;
 
 /// The settings that a node acts on. Times are in milliseconds, sizes in bytes; `None` is no limit.
 #[derive(Clone, Debug, PartialEq)]
@@ -182,6 +187,37 @@ impl BrokerConfig {
         fixed
     }
 
+    /// Whether what is `set` for a start agrees with itself; what each one may be is checked before.
+    pub fn check(set: &Settings) -> Result<(), ConfigError> {
+        let none = Settings::new();
+        let layers = Layers { node: &none, cluster: &none, fixed: set };
+        BrokerConfig::check_together(&layers)?;
+        let groups = BrokerConfig::read(&layers).group_consumer;
+        let defaults = keys(Scope::Group).flat_map(|key| key.synonyms.iter().map(move |default| (key.name, default.name)));
+        defaults.filter_map(|(of, name)| Some((of, name, set.get(name)?))).try_for_each(|(of, name, text)| {
+            groups.check(of, text).map_err(|error| match error {
+                ConfigError::NotAllowed { value, allowed, .. } => ConfigError::NotAllowed { name, value, allowed },
+                other => other,
+            })
+        })
+    }
+
+    /// Whether a node can work with what holds for it: somebody can connect, if only to take a setting back, and topics can be made.
+    pub fn check_together(layers: &Layers<'_>) -> Result<(), ConfigError> {
+        let config = BrokerConfig::read(layers);
+        if config.connections_per_address_max == 0 && config.connections_per_address.values().all(|count| *count == 0) {
+            let allowed = "Value must be at least 1 where max.connections.per.ip.overrides lets no address in".to_owned();
+            return Err(ConfigError::NotAllowed { name: "max.connections.per.ip", value: "0".to_owned(), allowed });
+        }
+        let default_of = |name| key(Scope::Topic, name).and_then(|key| key.synonyms.first()).map_or(name, |default| default.name);
+        TopicConfig::read(layers, &Settings::new()).check().map_err(|error| match error {
+            ConfigError::Conflict { low_name, low, high_name, high } => {
+                ConfigError::Conflict { low_name: default_of(low_name), low, high_name: default_of(high_name), high }
+            }
+            other => other,
+        })
+    }
+
     /// The settings that hold for a node.
     pub fn read(layers: &Layers<'_>) -> BrokerConfig {
         let value = |name| layers.broker(key(Scope::Broker, name).expect("the names below stand in the table"));
@@ -194,6 +230,7 @@ impl BrokerConfig {
         let short = |name| i16::try_from(number(name)).unwrap_or(i16::MAX);
         let count = |name| usize::try_from(number(name)).unwrap_or(0);
         let ms = |name| u64::try_from(number(name)).unwrap_or(0);
+        let rest_ms = |name| ms(name).max(REST_MS_MIN.into());
         let rate = |name| u64::try_from(number(name)).ok().filter(|rate| *rate < i64::MAX.unsigned_abs());
         let text = |name| match value(name) {
             Some(Value::Text(text)) => Some(text),
@@ -227,16 +264,16 @@ impl BrokerConfig {
             fetch_sessions_max: count("max.incremental.fetch.session.cache.slots"),
             request_partitions_max: count("max.request.partition.size.limit"),
             retention_check_ms: ms("log.retention.check.interval.ms"),
-            flush_checkpoint_ms: ms("log.flush.offset.checkpoint.interval.ms"),
-            mark_checkpoint_ms: ms("replica.high.watermark.checkpoint.interval.ms"),
+            flush_checkpoint_ms: rest_ms("log.flush.offset.checkpoint.interval.ms"),
+            mark_checkpoint_ms: rest_ms("replica.high.watermark.checkpoint.interval.ms"),
             cleaner: is_on("log.cleaner.enable"),
-            cleaner_rest_ms: ms("log.cleaner.backoff.ms"),
+            cleaner_rest_ms: rest_ms("log.cleaner.backoff.ms"),
             producer_expiry_ms: number("producer.id.expiration.ms"),
             replica_lag_ms_max: ms("replica.lag.time.max.ms"),
             replica_fetch_bytes_max: int("replica.fetch.max.bytes"),
-            replica_fetch_response_bytes_max: int("replica.fetch.response.max.bytes"),
-            replica_fetch_bytes_min: int("replica.fetch.min.bytes"),
-            replica_fetch_wait_ms: int("replica.fetch.wait.max.ms"),
+            replica_fetch_response_bytes_max: int("replica.fetch.response.max.bytes").max(1),
+            replica_fetch_bytes_min: int("replica.fetch.min.bytes").max(1),
+            replica_fetch_wait_ms: int("replica.fetch.wait.max.ms").max(REST_MS_MIN.into()),
             replica_fetch_backoff_ms: ms("replica.fetch.backoff.ms"),
             follower_throttle_rate: rate("follower.replication.throttled.rate"),
             leader_throttle_rate: rate("leader.replication.throttled.rate"),
@@ -270,7 +307,9 @@ impl BrokerConfig {
             transaction_abort_check_ms: ms("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
             transactional_id_expiration_ms: number("transactional.id.expiration.ms"),
             transactional_id_check_ms: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),
-            broker_heartbeat_ms: ms("broker.heartbeat.interval.ms"),
+            broker_heartbeat_ms: ms("broker.heartbeat.interval.ms")
+                .min(ms("broker.session.timeout.ms") / HEARTBEATS_PER_SESSION_MIN)
+                .max(REST_MS_MIN.into()),
             broker_session_ms: ms("broker.session.timeout.ms"),
             quorum_election_ms: ms("controller.quorum.election.timeout.ms"),
             auto_leader_rebalance: is_on("auto.leader.rebalance.enable"),
@@ -335,5 +374,17 @@ mod tests {
         let none = Settings::new();
         let config = BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed });
         assert_eq!((config.num_partitions, config.group_initial_rebalance_delay_ms, config.connections_idle_ms_max), (7, 30, None));
+    }
+
+    #[test]
+    fn an_idle_node_neither_spins_nor_is_fenced() {
+        let read = |set: &[&str]| {
+            let (none, mut fixed) = (Settings::new(), Settings::new());
+            set.iter().for_each(|text| crate::config::set(&mut fixed, text).expect("a setting"));
+            BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
+        };
+        let eager = read(&["replica.fetch.min.bytes=0", "replica.fetch.wait.max.ms=0", "broker.heartbeat.interval.ms=0"]);
+        assert_eq!((eager.replica_fetch_bytes_min, eager.replica_fetch_wait_ms, eager.broker_heartbeat_ms), (1, 10, 10));
+        assert_eq!(read(&["broker.heartbeat.interval.ms=12000"]).broker_heartbeat_ms, 3000);
     }
 }

@@ -3,6 +3,7 @@
 
 use super::value::Kind::{self, Boolean, Class, Double, Int, List, Long, Password, Short, Text};
 use super::value::Rule;
+use crate::types::limits;
 
 /// Whose setting a key is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -96,6 +97,8 @@ const STAMPS: Rule = Rule::OneOf(&["CreateTime", "LogAppendTime"]);
 const ANY: Rule = Rule::Any;
 const FROM_0: Rule = Rule::AtLeast(0);
 const FROM_1: Rule = Rule::AtLeast(1);
+/// As many as a topic can be made with.
+const PARTITIONS: Rule = Rule::Between(1, limits::PARTITIONS_PER_REQUEST_MAX as i64);
 const FROM_NONE: Rule = Rule::AtLeast(-1);
 const FROM_OTHER: Rule = Rule::AtLeast(-2);
 
@@ -141,7 +144,7 @@ pub static KEYS: &[Key] = table! {
     Broker "auto.create.topics.enable" Boolean = "true", ANY, fixed; "Whether a topic is made when a client asks for it."
     Broker "auto.leader.rebalance.enable" Boolean = "true", ANY, fixed; "Whether leadership goes back to preferred replicas by itself."
     Broker "background.threads" Int = "10", FROM_1, live; "Threads for background work. klog takes them as it needs them."
-    Broker "broker.heartbeat.interval.ms" Int = "2000", ANY, fixed; "How often a node reports to the controller, in milliseconds."
+    Broker "broker.heartbeat.interval.ms" Int = "2000", ANY, fixed; "How often a node reports to the controller, in milliseconds. klog does three times in a session at least."
     Broker "broker.id" Int = "-1", ANY, fixed; "The older name of node.id."
     Broker "broker.rack" Text = null, ANY, fixed; "The rack of the node, for the placement of replicas and for fetching from the nearest one."
     Broker "broker.session.timeout.ms" Int = "9000", ANY, fixed; "How long a silent node stays in the cluster, in milliseconds."
@@ -237,11 +240,11 @@ pub static KEYS: &[Key] = table! {
     Broker "offsets.retention.check.interval.ms" Long = "600000", FROM_1, fixed; "How often expired offsets are looked for, in milliseconds."
     Broker "offsets.retention.minutes" Int = "10080", FROM_1, fixed; "How long the offsets of a group without members are kept, in minutes."
     Broker "offsets.topic.compression.codec" Int = "0", ANY, fixed; "The codec of __consumer_offsets. klog does not compress it."
-    Broker "offsets.topic.num.partitions" Int = "50", FROM_1, fixed; "Partitions of __consumer_offsets."
+    Broker "offsets.topic.num.partitions" Int = "50", PARTITIONS, fixed; "Partitions of __consumer_offsets."
     Broker "offsets.topic.replication.factor" Short = "3", FROM_1, fixed; "Replicas of __consumer_offsets; fewer where there are fewer nodes."
     Broker "offsets.topic.segment.bytes" Int = "104857600", FROM_1, fixed; "The segment size of __consumer_offsets."
     Broker "principal.builder.class" Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", ANY, fixed; "Who a connection is. klog knows it by itself."
-    Broker "process.roles" List = "", ANY, fixed; "The roles of the node."
+    Broker "process.roles" List = "", ANY, fixed; "The roles of the node. klog's have both."
     Broker "producer.id.expiration.ms" Int = "86400000", FROM_1, live; "After which time the state of a silent producer is forgotten, in milliseconds."
     Broker "queued.max.request.bytes" Long = "-1", ANY, fixed; "While clients' requests of so many bytes are arriving, further ones wait; -1 is no limit. klog counts and holds back those of more than 256 KiB."
     Broker "queued.max.requests" Int = "500", FROM_1, fixed; "Waiting requests at most. klog reads no request before it can be served."
@@ -256,7 +259,7 @@ pub static KEYS: &[Key] = table! {
     Broker "replica.high.watermark.checkpoint.interval.ms" Long = "5000", FROM_1, fixed; "How often the high watermarks are written, in milliseconds."
     Broker "replica.lag.time.max.ms" Long = "30000", ANY, fixed; "After which time a follower that has not caught up leaves the ISR, in milliseconds."
     Broker "replica.selector.class" Text = null, Rule::OneOf(&["org.apache.kafka.common.replica.LeaderSelector", RACK_AWARE]), fixed; "Which replica a consumer reads from: the leader, or with org.apache.kafka.common.replica.RackAwareReplicaSelector one in sync in its own rack (client.rack), which shows new records up to replica.fetch.wait.max.ms later."
-    Broker "request.timeout.ms" Int = "30000", ANY, fixed; "How long a node waits for another's answer, in milliseconds."
+    Broker "request.timeout.ms" Int = "30000", ANY, fixed; "How long a node waits for another's answer, in milliseconds. klog has a limit of its own for each kind of question."
     Broker "sasl.enabled.mechanisms" List = "GSSAPI", ANY, fixed; "The SASL mechanisms that are offered. Set, clients have to log in; klog has PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512."
     Broker "security.inter.broker.protocol" Text = "PLAINTEXT", ANY, fixed; "The security protocol between nodes. klog's prove to each other that they know the cluster's secret."
     Broker "socket.listen.backlog.size" Int = "50", FROM_1, fixed; "Connections that wait to be accepted at most. klog leaves it to the system."
@@ -278,7 +281,7 @@ pub static KEYS: &[Key] = table! {
     Broker "transaction.partition.verification.enable" Boolean = "true", ANY, live; "Whether an append is checked against the transaction's partitions."
     Broker "transaction.remove.expired.transaction.cleanup.interval.ms" Int = "3600000", FROM_1, fixed; "How often expired transactional ids are looked for, in milliseconds."
     Broker "transaction.state.log.min.isr" Int = "2", FROM_1, fixed; "min.insync.replicas of __transaction_state; fewer where there are fewer nodes."
-    Broker "transaction.state.log.num.partitions" Int = "50", FROM_1, fixed; "Partitions of __transaction_state."
+    Broker "transaction.state.log.num.partitions" Int = "50", PARTITIONS, fixed; "Partitions of __transaction_state."
     Broker "transaction.state.log.replication.factor" Short = "3", FROM_1, fixed; "Replicas of __transaction_state; fewer where there are fewer nodes."
     Broker "transaction.state.log.segment.bytes" Int = "104857600", FROM_1, fixed; "The segment size of __transaction_state."
     Broker "transactional.id.expiration.ms" Int = "604800000", FROM_1, fixed; "After which time an unused transactional id is forgotten, in milliseconds."

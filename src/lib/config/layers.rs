@@ -21,9 +21,9 @@ pub enum Source {
     Default,
 }
 
-/// By this a leader commits and the controller elects (KIP-966). Were it less to the leader, who is elected could lack what was committed: so what
-/// was set for one node while it ran, which the controller does not look at, does not count.
-pub const OF_ALL_NODES: &str = "min.insync.replicas";
+/// By these the controller elects, which does not look at what was set for one node while it ran: so that does not count. By the first a leader
+/// commits, too (KIP-966). Were it less to the leader, who is elected could lack what was committed.
+pub const OF_ALL_NODES: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
 /// One setting that takes part in a key's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl<'a> Layers<'a> {
     /// What was set for a node's key, the strongest first. What an earlier version allowed, and this one does not, counts as not set.
     fn settings(&self, key: &'static Key) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
         let layers = [(Source::DynamicBroker, self.node), (Source::DynamicDefault, self.cluster), (Source::Static, self.fixed)];
-        let counts = move |source: &Source| *source != Source::DynamicBroker || key.name != OF_ALL_NODES;
+        let counts = move |source: &Source| *source != Source::DynamicBroker || !OF_ALL_NODES.contains(&key.name);
         layers.into_iter().filter(move |(source, _)| counts(source)).filter_map(|(source, settings)| Some((source, set(key, settings)?)))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::{self, ConfigError, Key, Kind, Layers, Scope, Settings};
+use crate::config::{self, BrokerConfig, ConfigError, Key, Kind, Layers, Scope, Settings};
 use crate::types::limits::TEXT_BYTES_MAX;
 
 use super::command::{Change, ConfigChange, Operation, Resource};
@@ -50,7 +50,7 @@ fn one(image: &ClusterImage, change: &ConfigChange, rules: &Rules<'_>, records: 
         check_together(image, &after, rules)?;
     }
     if let Resource::Broker(_) | Resource::Cluster = resource {
-        check_reachable(&after)?;
+        check_defaults(image, resource, &after, rules).map_err(Refusal::BrokerConfig)?;
     }
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let changed: Vec<&String> = names.into_iter().filter(|name| before.get(*name) != after.get(*name)).collect();
@@ -63,17 +63,24 @@ fn one(image: &ClusterImage, change: &ConfigChange, rules: &Rules<'_>, records: 
     Ok(Altered)
 }
 
-/// Who set this could not even take it back: no address could connect any more.
-fn check_reachable(settings: &Settings) -> Result<(), Refusal> {
-    const NAME: &str = "max.connections.per.ip";
-    let is_zero = |value: &&String| value.trim().parse() == Ok(0);
-    match settings.get(NAME).filter(is_zero) {
-        Some(value) if settings.get("max.connections.per.ip.overrides").is_none_or(|addresses| addresses.trim().is_empty()) => {
-            let allowed = "Value must be at least 1 where max.connections.per.ip.overrides names no address".to_owned();
-            Err(Refusal::BrokerConfig(ConfigError::NotAllowed { name: NAME, value: value.clone(), allowed }))
+/// Whether each node, and one that comes later, can work with what would hold for it. What was wrong before is not this change's business.
+fn check_defaults(image: &ClusterImage, resource: &Resource, after: &Settings, rules: &Rules<'_>) -> Result<(), ConfigError> {
+    let none = Settings::new();
+    let nodes = image.brokers().map(|broker| Some(Resource::Broker(broker.id))).chain([None]);
+    for node in nodes {
+        let cluster = image.settings(&Resource::Cluster);
+        let now = Layers { node: node.as_ref().map_or(&none, |node| image.settings(node)), cluster, fixed: rules.fixed };
+        let then = match resource {
+            Resource::Cluster => Layers { cluster: after, ..now },
+            _ if node.as_ref() == Some(resource) => Layers { node: after, ..now },
+            _ => continue,
+        };
+        let checked = BrokerConfig::check_together(&then);
+        if checked.is_err() && checked != BrokerConfig::check_together(&now) {
+            return checked;
         }
-        _ => Ok(()),
     }
+    Ok(())
 }
 
 fn setting(image: &ClusterImage, resource: &Resource, name: &str, value: Option<String>) -> Record {
@@ -168,8 +175,8 @@ fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), Refus
         if !key.dynamic {
             return Err(Refusal::NotDynamic { name: name.to_owned() });
         }
-        if matches!(resource, Resource::Broker(_)) && name == config::OF_ALL_NODES {
-            return Err(Refusal::OfAllNodes { name: config::OF_ALL_NODES });
+        if matches!(resource, Resource::Broker(_)) && config::OF_ALL_NODES.contains(&name) {
+            return Err(Refusal::OfAllNodes { name: key.name });
         }
         return key.check(value).map(|_| ()).map_err(Refusal::BrokerConfig);
     }

@@ -165,7 +165,7 @@ pub enum Refusal {
         name: String,
     },
     /// A key that has one value in the whole cluster.
-    #[error("Broker-level {name} cannot be altered while ELR is enabled.")]
+    #[error("Broker-level {name} cannot be altered: the controller elects by it. Set it for all brokers, or for a topic.")]
     OfAllNodes {
         /// The key.
         name: &'static str,

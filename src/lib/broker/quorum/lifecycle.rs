@@ -203,7 +203,7 @@ fn intent(node: &Node) -> Intent {
 /// Reports to the controller for as long as the node runs: at its interval, and at once to a new controller or when the node was fenced.
 pub async fn beats(node: Arc<Node>) {
     let settings = node.settings();
-    let (every, session) = (Duration::from_millis(settings.broker_heartbeat_ms.max(1)), Duration::from_millis(settings.broker_session_ms));
+    let (every, session) = (Duration::from_millis(settings.broker_heartbeat_ms), Duration::from_millis(settings.broker_session_ms));
     drop(settings);
     let silence = AtomicU32::new(0);
     tokio::select! {
