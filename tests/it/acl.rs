@@ -152,3 +152,13 @@ async fn every_node_refuses_the_same() {
     assert!(inside.is_ok());
     nodes.stop_all().await;
 }
+
+#[test]
+fn who_may_make_a_topic_and_not_see_it_is_told_so() {
+    let node = Guarded::start();
+    node.ok("admin", &["user", "create", "bob", "--password-stdin"], "s3cret\n");
+    node.ok("admin", &["acl", "add", "create", "--user", "bob", "--cluster"], "");
+    let output = node.klog("bob", &["topic", "create", "t", "-X", "default.api.timeout.ms=3000"], "");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stderr.contains("TOPIC_AUTHORIZATION_FAILED"), "{stderr}");
+}

@@ -233,7 +233,9 @@ impl Client {
                 partitions_min <= topic.partitions.len() && topic.partitions.iter().all(|partition| partition.leader.is_some())
             };
             let made = answer.topics.get(name).filter(led).cloned();
-            made.ok_or_else(|| ClientError::broker(format!("topic '{name}'"), ErrorCode::LeaderNotAvailable, None))
+            // Who may make a topic need not be allowed to see it, and time does not mend that.
+            let refusal = answer.failed.get(name.as_str()).copied().filter(|code| *code == ErrorCode::TopicAuthorizationFailed);
+            made.ok_or_else(|| ClientError::broker(format!("topic '{name}'"), refusal.unwrap_or(ErrorCode::LeaderNotAvailable), None))
         })
         .await
     }
