@@ -40,6 +40,7 @@ mod consumer_groups;
 mod costly;
 mod crash;
 mod damage;
+mod epochs;
 mod exactly_once;
 mod examples;
 mod full_disk;

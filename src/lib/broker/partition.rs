@@ -380,7 +380,16 @@ impl Partition {
             (Reader::Consumer | Reader::Claims(_), Isolation::Uncommitted) => got.high_watermark,
             (Reader::Consumer | Reader::Claims(_), Isolation::Committed) => got.last_stable,
         };
-        (got.slice, got.has_more) = log.read_and_see(from, ask.bytes_max, upper, ask.first_batch_always, ask.source)?;
+        let read = |from, upper| log.read_and_see(from, ask.bytes_max, upper, ask.first_batch_always, ask.source);
+        (got.slice, got.has_more) = read(from, upper)?;
+        let mut from = from;
+        if got.slice.is_some()
+            && !matches!(ask.by, Reader::Replica(_))
+            && let Some(shown) = log.shown(from, upper, ask.source)?
+        {
+            let (slice, has_more) = read(shown.start, shown.end)?;
+            (got.slice, got.has_more, from) = (slice, has_more || shown.end < upper, shown.start);
+        }
         if ask.isolation == Isolation::Committed {
             got.aborted = Some(match &got.slice {
                 Some(slice) => log.aborted_in(slice, from, upper)?,

@@ -53,6 +53,11 @@ impl Epochs {
         after.checked_sub(1).and_then(|i| self.starts.get(i)).map(|(epoch, _)| *epoch)
     }
 
+    /// Where the first epoch begins that does at `offset` or later.
+    pub(super) fn start_from(&self, offset: Offset) -> Option<Offset> {
+        self.starts.get(self.starts.partition_point(|(_, start)| *start < offset)).map(|(_, start)| *start)
+    }
+
     /// The largest epoch not above `epoch`, and where it ended (Kafka's `LeaderEpochFileCache.endOffsetFor`).
     pub(super) fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         if self.latest()? == epoch {

@@ -1,13 +1,14 @@
 //! Reading: which bytes of which file hold an offset or a time. Moves no data but headers, and the one batch that a time lies in.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::segment::{Found, Kind, Place, Segment};
 use super::{AbortedTxn, Log, ReadError};
 use crate::os::{FileSlice, LONG_READ_BYTES_MIN, Uncached};
-use crate::types::limits::{LOADS_MAX, UNCOMPRESSED_BYTES_MAX};
+use crate::types::limits::{EMPTY_BATCHES_SKIPPED_MAX, LOADS_MAX, UNCOMPRESSED_BYTES_MAX};
 use crate::types::{LeaderEpoch, Offset, WallMs};
-use crate::wire::records::{BatchView, TimestampType};
+use crate::wire::records::{BatchHeader, BatchView, TimestampType};
 
 /// A record found by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +86,40 @@ impl Log {
             return Ok((Some(segment.slice(first.position, to, &self.folder)?), is_limited || segment_end < upper));
         }
         Ok((None, false))
+    }
+
+    /// The part of `from..upper` that a consumer is to get in one answer; `None` where that is all of it. Compaction leaves an empty batch where
+    /// a leader epoch begins, which is for replicas: Kafka has none, kafka-go panics at two in a row, aiokafka and kafka-python fail at a marker
+    /// without a record. So an answer ends where an epoch does, and begins behind empty batches; the last of all is given, for its offsets.
+    pub fn shown(&self, from: Offset, upper: Offset, source: ReadFrom) -> Result<Option<Range<Offset>>, ReadError> {
+        if !self.config.topic.compact {
+            return Ok(None);
+        }
+        let Some(first) = self.shown_first(from, upper, source)? else { return Ok(None) };
+        let offset = |n| Offset::new(n).unwrap_or(from);
+        let end = self.epochs.start_from(offset(first.last_offset()).next()).map_or(upper, |start| start.min(upper));
+        let shown = from.max(offset(first.base_offset))..end;
+        Ok((shown != (from..upper)).then_some(shown))
+    }
+
+    /// The first batch from `from` on and below `upper` that has records, or the last that was looked at.
+    fn shown_first(&self, from: Offset, upper: Offset, source: ReadFrom) -> Result<Option<BatchHeader>, ReadError> {
+        let (mut first, mut skipped_count) = (None, 0);
+        for segment in self.segments.iter().skip(self.segment_of(from)).take_while(|segment| segment.base < upper) {
+            let Some(found) = segment.find(from, &self.folder, source)? else { continue };
+            for place in segment.places(found.position, &self.folder)?.read_from(source) {
+                let header = place?.header;
+                if upper.get() <= header.last_offset() {
+                    return Ok(first);
+                }
+                first = Some(header);
+                if 0 < header.records_count || skipped_count == EMPTY_BATCHES_SKIPPED_MAX {
+                    return Ok(first);
+                }
+                skipped_count += 1;
+            }
+        }
+        Ok(first)
     }
 
     /// Where the last whole batch ends that lies below `upper` and within `bytes_max`; the first one counts in any case. And whether `bytes_max`

@@ -101,6 +101,8 @@ pub const PATTERN_BYTES_MAX: usize = 1 << 20;
 pub const LOADED_PARTITIONS_MAX: usize = 256;
 /// How often one read has something loaded from the disk and asks again, before it waits for the disk under the lock.
 pub const LOADS_MAX: u32 = 8;
+/// Batches without a record that one read passes over, under the partition's lock; a consumer gets those that follow.
+pub const EMPTY_BATCHES_SKIPPED_MAX: usize = 1_000;
 /// Groups and brokers whose settings one request is told: any name has some, a few kilobytes of them.
 pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
 /// Partitions that are synced at a time for requests that wait, and as many for `flush.ms`: each takes a thread.
