@@ -317,3 +317,11 @@ fn a_compaction_that_keeps_failing_is_told() {
     says("compaction works again");
     assert_eq!(node.stderr().matches("compaction fails").count(), 1);
 }
+
+/// Its length would not fit the two bytes that such a version has for it.
+#[test]
+fn a_rack_that_is_too_long_for_an_old_version_is_cut() {
+    let node = Node::start_with(&["--set", &format!("broker.rack={}", "é".repeat(20_000))]);
+    let answer = Raw::connect(node.address()).unwrap().call(1, &klog::wire::api::k03_metadata::MetadataRequest::default());
+    assert_eq!(answer.brokers[0].rack.as_ref().map(String::len), Some(32_766));
+}

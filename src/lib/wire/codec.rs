@@ -267,7 +267,7 @@ impl Nullable for String {
         let mut text = value.map(String::as_str);
         if let Some(long) = text.filter(|text| limits::TEXT_BYTES_MAX < text.len()) {
             out.has_long_text = true;
-            text = Some(if v.flexible { long } else { &long[..long.floor_char_boundary(limits::TEXT_BYTES_MAX)] });
+            text = Some(if v.flexible { long } else { cut_to_fit(long) });
         }
         out.put_length(v, true, text.map(str::len));
         out.put(text.unwrap_or_default().as_bytes());
@@ -541,7 +541,11 @@ impl TaggedFields {
 
 /// As much of a text as every version can hold.
 pub fn shortened(text: &Option<String>) -> Option<String> {
-    text.as_ref().map(|text| text[..text.floor_char_boundary(limits::TEXT_BYTES_MAX)].to_owned())
+    text.as_deref().map(|text| cut_to_fit(text).to_owned())
+}
+
+fn cut_to_fit(text: &str) -> &str {
+    &text[..text.floor_char_boundary(limits::TEXT_BYTES_MAX)]
 }
 
 /// Writes an optional value; where this version does not allow null, `None` is written as the type's default.
