@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(naming(rules, "u7").map(|rule| rule.principal.as_str()).collect::<Vec<_>>(), ["User:u7", "User:*"]);
     }
 
-    /// `klog acl delete` sends a filter for each rule, and the controller does nothing else meanwhile.
+    /// `klog acl remove` sends a filter for each rule, and the controller does nothing else meanwhile.
     #[test]
     fn a_filter_that_names_one_rule_does_not_go_through_all() {
         let of_number = |number| [format!("allow alice * read topic t{number}"), format!("allow u{number} * read topic *")];

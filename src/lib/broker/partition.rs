@@ -11,7 +11,8 @@ use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
 use crate::log::{
-    AppendError, Appended, Log, LogConfig, LogError, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard,
+    AppendError, Appended, Log, LogConfig, LogError, ReadBounds, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules,
+    VerificationGuard,
 };
 use crate::replica::{Acks, Assignment, Effect, Event, IsrAnswer, Outcome, Refusal, Replica, ReplicaRules, Ticket};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
@@ -380,19 +381,13 @@ impl Partition {
             (Reader::Consumer | Reader::Claims(_), Isolation::Uncommitted) => got.high_watermark,
             (Reader::Consumer | Reader::Claims(_), Isolation::Committed) => got.last_stable,
         };
-        let read = |from, upper| log.read_and_see(from, ask.bytes_max, upper, ask.first_batch_always, ask.source);
-        (got.slice, got.has_more) = read(from, upper)?;
-        let mut from = from;
-        if got.slice.is_some()
-            && !matches!(ask.by, Reader::Replica(_))
-            && let Some(shown) = log.shown(from, upper, ask.source)?
-        {
-            let (slice, has_more) = read(shown.start, shown.end)?;
-            (got.slice, got.has_more, from) = (slice, has_more || shown.end < upper, shown.start);
-        }
+        let ReadAsk { bytes_max, first_batch_always, source, .. } = *ask;
+        let is_for_consumer = !matches!(ask.by, Reader::Replica(_));
+        let batches = log.read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })?;
+        (got.slice, got.has_more) = (batches.slice, batches.has_more);
         if ask.isolation == Isolation::Committed {
             got.aborted = Some(match &got.slice {
-                Some(slice) => log.aborted_in(slice, from, upper)?,
+                Some(slice) => log.aborted_in(slice, batches.from, upper)?,
                 None => Vec::new(),
             });
         }

@@ -43,7 +43,7 @@ pub use index::AbortedTxn;
 pub use keep::{Housekeeping, Removal, set_stray_aside};
 pub use open::{OpenAs, SWAP_ENDING, SWAP_LEFT};
 pub use producers::{Marker, ProducerView};
-pub use read::{ReadFrom, TimedOffset};
+pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};

@@ -8,7 +8,7 @@ use super::{AbortedTxn, Log, ReadError};
 use crate::os::{FileSlice, LONG_READ_BYTES_MIN, Uncached};
 use crate::types::limits::{EMPTY_BATCHES_SKIPPED_MAX, LOADS_MAX, UNCOMPRESSED_BYTES_MAX};
 use crate::types::{LeaderEpoch, Offset, WallMs};
-use crate::wire::records::{BatchHeader, BatchView, TimestampType};
+use crate::wire::records::{BatchView, TimestampType};
 
 /// A record found by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,89 +37,113 @@ impl ReadFrom {
     }
 }
 
+/// What one read is to give: whole batches, all in one segment.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadBounds {
+    /// From the batch that holds this offset on.
+    pub from: Offset,
+    /// All of them below this one.
+    pub upper: Offset,
+    /// Bytes at most.
+    pub bytes_max: usize,
+    /// Whether the first batch comes even if it is larger.
+    pub first_batch_always: bool,
+    /// Compaction leaves an empty batch where a leader epoch begins, which is for replicas: Kafka has none, kafka-go panics at two in a row,
+    /// aiokafka and kafka-python fail at a marker without a record. So what a consumer gets of a compacted topic ends where an epoch does, and
+    /// begins behind empty batches; the last of all is given, for its offsets.
+    pub is_for_consumer: bool,
+    /// From [`ReadFrom::Memory`], a long read that `bytes_max` ends amid what lies on the disk alone may end at the last index entry before.
+    pub source: ReadFrom,
+}
+
+impl ReadBounds {
+    /// All that one read can give of these offsets, as it is stored.
+    pub fn of(offsets: Range<Offset>) -> ReadBounds {
+        let Range { start: from, end: upper } = offsets;
+        ReadBounds { from, upper, bytes_max: usize::MAX, first_batch_always: true, is_for_consumer: false, source: ReadFrom::Disk }
+    }
+}
+
+/// What one read gave.
+#[derive(Debug)]
+pub struct Batches {
+    /// `None`: there is nothing to read there yet, or no room for it.
+    pub slice: Option<FileSlice>,
+    /// As asked, or behind what was passed over.
+    pub from: Offset,
+    /// Whether more could be read now: there are batches within the bounds' offsets that this read does not give.
+    pub has_more: bool,
+}
+
 impl Log {
-    /// Whole batches from the one that holds `from` on, all of them below `upper` and in one segment: at most `bytes_max` bytes, but with
-    /// `first_batch_always` one batch at least. `None`: there is nothing to read there yet, or no room for it.
+    /// The slice of [`Log::read_within`], as it is stored and wherever it lies.
     pub fn read(&self, from: Offset, bytes_max: usize, upper: Offset, first_batch_always: bool) -> Result<Option<FileSlice>, ReadError> {
-        self.read_and_see(from, bytes_max, upper, first_batch_always, ReadFrom::Disk).map(|(slice, _)| slice)
+        self.read_within(ReadBounds { bytes_max, first_batch_always, ..ReadBounds::of(from..upper) }).map(|batches| batches.slice)
     }
 
-    /// As [`Log::read`], and whether more could be read now: there are batches below `upper` that this one call does not give. From
-    /// [`ReadFrom::Memory`], a long read that `bytes_max` ends amid what lies on the disk alone may end at the last index entry before.
-    pub fn read_and_see(
-        &self,
-        from: Offset,
-        bytes_max: usize,
-        upper: Offset,
-        first_batch_always: bool,
-        source: ReadFrom,
-    ) -> Result<(Option<FileSlice>, bool), ReadError> {
+    /// Where the batches lie. [`ReadError::OutOfRange`] where `from` is before the log's start or behind its end.
+    pub fn read_within(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
         debug_assert!(!self.has_gathered(), "only what is written can be read");
+        let ReadBounds { mut from, bytes_max, first_batch_always, source, .. } = bounds;
         if from < self.start || self.end < from {
             return Err(ReadError::OutOfRange { from, start: self.start, end: self.end });
         }
-        let upper = upper.min(self.end);
+        let none = |has_more| Ok(Batches { slice: None, from: bounds.from, has_more });
+        let upper = bounds.upper.min(self.end);
         if upper <= from {
-            return Ok((None, false));
+            return none(false);
         }
         if bytes_max == 0 && !first_batch_always {
-            return Ok((None, true));
+            return none(true);
         }
-        for (i, segment) in self.segments.iter().enumerate().skip(self.segment_of(from)) {
-            if upper <= segment.base {
-                return Ok((None, false));
-            }
-            // Compaction may have left the segment without anything from `from` on.
-            let Some(first) = segment.find(from, &self.folder, source)? else { continue };
-            if upper <= first.last {
-                return Ok((None, false));
-            }
-            let segment_end = self.segments.get(i + 1).map_or(self.end, |next| next.base);
-            let (to, is_limited) = if segment_end <= upper && segment.bytes_len - first.position <= bytes_max as u64 {
-                (segment.bytes_len, false)
-            } else {
-                self.read_end(segment, &first, bytes_max as u64, upper, source)?
-            };
-            if (bytes_max as u64) < to - first.position && !first_batch_always {
-                return Ok((None, true));
-            }
-            return Ok((Some(segment.slice(first.position, to, &self.folder)?), is_limited || segment_end < upper));
+        let Some((mut i, mut first)) = self.first_batch(from..upper, source)? else { return none(false) };
+        let mut until = upper;
+        if bounds.is_for_consumer && self.config.topic.compact {
+            (i, first) = self.behind_empty((i, first), upper, source)?;
+            from = from.max(first.base);
+            until = self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
         }
-        Ok((None, false))
+        let (segment, segment_end) = (&self.segments[i], self.segments.get(i + 1).map_or(self.end, |next| next.base));
+        let (to, is_limited) = if segment_end <= until && segment.bytes_len - first.position <= bytes_max as u64 {
+            (segment.bytes_len, false)
+        } else {
+            self.read_end(segment, &first, bytes_max as u64, until, source)?
+        };
+        if (bytes_max as u64) < to - first.position && !first_batch_always {
+            return none(true);
+        }
+        let slice = Some(segment.slice(first.position, to, &self.folder)?);
+        Ok(Batches { slice, from, has_more: is_limited || segment_end.min(until) < upper })
     }
 
-    /// The part of `from..upper` that a consumer is to get in one answer; `None` where that is all of it. Compaction leaves an empty batch where
-    /// a leader epoch begins, which is for replicas: Kafka has none, kafka-go panics at two in a row, aiokafka and kafka-python fail at a marker
-    /// without a record. So an answer ends where an epoch does, and begins behind empty batches; the last of all is given, for its offsets.
-    pub fn shown(&self, from: Offset, upper: Offset, source: ReadFrom) -> Result<Option<Range<Offset>>, ReadError> {
-        if !self.config.topic.compact {
-            return Ok(None);
-        }
-        let Some(first) = self.shown_first(from, upper, source)? else { return Ok(None) };
-        let offset = |n| Offset::new(n).unwrap_or(from);
-        let end = self.epochs.start_from(offset(first.last_offset()).next()).map_or(upper, |start| start.min(upper));
-        let shown = from.max(offset(first.base_offset))..end;
-        Ok((shown != (from..upper)).then_some(shown))
-    }
-
-    /// The first batch from `from` on and below `upper` that has records, or the last that was looked at.
-    fn shown_first(&self, from: Offset, upper: Offset, source: ReadFrom) -> Result<Option<BatchHeader>, ReadError> {
-        let (mut first, mut skipped_count) = (None, 0);
-        for segment in self.segments.iter().skip(self.segment_of(from)).take_while(|segment| segment.base < upper) {
-            let Some(found) = segment.find(from, &self.folder, source)? else { continue };
-            for place in segment.places(found.position, &self.folder)?.read_from(source) {
-                let header = place?.header;
-                if upper.get() <= header.last_offset() {
-                    return Ok(first);
-                }
-                first = Some(header);
-                if 0 < header.records_count || skipped_count == EMPTY_BATCHES_SKIPPED_MAX {
-                    return Ok(first);
-                }
-                skipped_count += 1;
+    /// The first batch that ends within these offsets, and the number of its segment.
+    fn first_batch(&self, offsets: Range<Offset>, source: ReadFrom) -> Result<Option<(usize, Found)>, ReadError> {
+        let segments = self.segments.iter().enumerate().skip(self.segment_of(offsets.start));
+        for (i, segment) in segments.take_while(|(_, segment)| segment.base < offsets.end) {
+            // Compaction may have left the segment without anything from there on.
+            if let Some(found) = segment.find(offsets.start, &self.folder, source)? {
+                return Ok((found.last < offsets.end).then_some((i, found)));
             }
         }
-        Ok(first)
+        Ok(None)
+    }
+
+    /// From this batch on the first below `upper` that has records, or the last that was looked at.
+    fn behind_empty(&self, mut batch: (usize, Found), upper: Offset, source: ReadFrom) -> Result<(usize, Found), ReadError> {
+        if !batch.1.is_empty() {
+            return Ok(batch);
+        }
+        let (first, mut position, mut left) = (batch.0, batch.1.end, EMPTY_BATCHES_SKIPPED_MAX);
+        for (i, segment) in self.segments.iter().enumerate().skip(first).take_while(|(_, segment)| segment.base < upper) {
+            for place in segment.places(std::mem::take(&mut position), &self.folder)?.read_from(source) {
+                let Some(found) = place?.found().filter(|found| found.last < upper) else { return Ok(batch) };
+                (batch, left) = ((i, found), left - 1);
+                if !found.is_empty() || left == 0 {
+                    return Ok(batch);
+                }
+            }
+        }
+        Ok(batch)
     }
 
     /// Where the last whole batch ends that lies below `upper` and within `bytes_max`; the first one counts in any case. And whether `bytes_max`

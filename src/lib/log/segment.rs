@@ -96,6 +96,13 @@ pub(super) struct Found {
     pub(super) end: u64,
 }
 
+impl Found {
+    /// Whether compaction has left its header alone.
+    pub(super) fn is_empty(&self) -> bool {
+        self.end - self.position == HEADER_LEN as u64
+    }
+}
+
 /// Lengths of a segment's files.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FileLens {
@@ -117,7 +124,7 @@ pub(super) struct Place {
 
 impl Place {
     /// `None` where the header's offsets are none.
-    fn found(&self) -> Option<Found> {
+    pub(super) fn found(&self) -> Option<Found> {
         let (base, last) = (Offset::new(self.header.base_offset)?, Offset::new(self.header.last_offset())?);
         Some(Found { base, last, position: self.position, end: self.end() })
     }

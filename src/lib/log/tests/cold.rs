@@ -58,10 +58,14 @@ fn check(kinds: &[Kind], want: i64, look_up: impl Fn(&Log) -> Result<i64, ReadEr
     }
 }
 
+fn from_memory(offsets: std::ops::Range<Offset>, bytes_max: usize) -> ReadBounds {
+    ReadBounds { bytes_max, source: ReadFrom::Memory, ..ReadBounds::of(offsets) }
+}
+
 #[test]
 fn a_look_up_by_offset_does_not_wait_for_the_disk() {
     check(&[Kind::Index, Kind::Log], 300, |log| {
-        let (slice, _) = log.read_and_see(offset(300), 1 << 20, log.end(), true, ReadFrom::Memory)?;
+        let Batches { slice, .. } = log.read_within(from_memory(offset(300)..log.end(), 1 << 20))?;
         Ok(BatchView::first(&slice.expect("is there").to_vec()?).expect("a batch").header().base_offset)
     });
 }
@@ -74,8 +78,8 @@ fn a_long_read_ends_where_it_may_though_that_is_on_the_disk() {
     for upper in (5000..5005).map(offset) {
         let whole = log.read(Offset::ZERO, usize::MAX, upper, true).expect("reads").expect("is there");
         evict(&Kind::Log.path(&log.folder, Offset::ZERO));
-        let (slice, has_more) = loop {
-            match log.read_and_see(Offset::ZERO, usize::MAX, upper, true, ReadFrom::Memory) {
+        let Batches { slice, has_more, .. } = loop {
+            match log.read_within(from_memory(Offset::ZERO..upper, usize::MAX)) {
                 Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
                 read => break read.expect("reads"),
             }
@@ -99,12 +103,12 @@ fn a_long_read_does_not_ask_the_disk_for_its_end_first() {
     let log = reopened(folder.path(), 8000, &[1; 1000]);
     let file = File::open(Kind::Log.path(&log.folder, Offset::ZERO)).expect("opens");
     file.sync_all().expect("syncs");
-    let (slice, has_more) = loop {
+    let Batches { slice, has_more, .. } = loop {
         posix_fadvise(&file, ON_DISK.cast_signed(), 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
         if !log.active().file(&log.folder).expect("opens").lacks(BYTES_MAX as u64) {
             return println!("left out: this system has everything at hand, or does not say what it lacks");
         }
-        match log.read_and_see(Offset::ZERO, BYTES_MAX, log.end(), true, ReadFrom::Memory) {
+        match log.read_within(from_memory(Offset::ZERO..log.end(), BYTES_MAX)) {
             Err(ReadError::OnDisk(Uncached::Slice(slice))) if ON_DISK <= slice.position => panic!("it asks for {slice:?}"),
             Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
             read => break read.expect("reads"),

@@ -119,9 +119,9 @@ fn appended_batches_are_read_as_they_are_stored() {
         let bytes = slice.to_vec().expect("reads");
         let last = split_batches(&bytes).last().expect("one").expect("a batch").header().last_offset();
         // There is more only where a whole batch below the bound was left out.
-        let (_, more) = log.read_and_see(offset(at), usize::MAX, upper, true, ReadFrom::Disk).expect("reads");
+        let more = log.read_within(ReadBounds::of(offset(at)..upper)).expect("reads").has_more;
         assert_eq!(more, last + 2 < upper.get(), "{last} {upper}");
-        let (_, more) = log.read_and_see(offset(at), 1, upper, true, ReadFrom::Disk).expect("reads");
+        let more = log.read_within(ReadBounds { bytes_max: 1, ..ReadBounds::of(offset(at)..upper) }).expect("reads").has_more;
         assert_eq!(more, at / 2 * 2 + 3 < upper.get(), "{at} {upper}");
         assert!(
             last < upper.get() && (upper.get() - last < 3 || log.segments.iter().any(|s| s.base == offset(last + 1))),
