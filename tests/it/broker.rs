@@ -158,7 +158,8 @@ fn a_fetch_that_waits_hears_at_once_that_one_of_its_topics_is_deleted() {
     for session_epoch in [-1, 0] {
         with_topic(&mut raw, "stays");
         with_topic(&mut raw, "goes");
-        let topics = [fetch("stays", 0, 1, 0).topics, fetch("goes", 0, 1, 0).topics].concat();
+        let comes = format!("comes{session_epoch}");
+        let topics = ["stays", "goes", &comes].into_iter().flat_map(|topic| fetch(topic, 0, 1, 0).topics).collect();
         let whole = FetchRequest { topics, session_epoch, ..fetch("", 0, 1, 0) };
         let waiting = match raw.call(11, &whole).session_id {
             0 => whole,
@@ -167,6 +168,8 @@ fn a_fetch_that_waits_hears_at_once_that_one_of_its_topics_is_deleted() {
         // The answer before it leaves when it waits.
         raw.send_together(11, &[fetch("stays", 0, 1, 0), FetchRequest { max_wait_ms: i32::MAX, ..waiting }]).unwrap();
         raw.read::<FetchRequest>(11).unwrap().unwrap();
+        // As many are missing afterwards as before.
+        crate::cli_records::ok(&node, &["topic", "create", &comes], b"");
         crate::cli_records::ok(&node, &["topic", "delete", "goes", "-y"], b"");
         let (_, answer) = raw.read::<FetchRequest>(11).unwrap().unwrap();
         let gone = answer.responses.iter().find(|topic| topic.topic == "goes").unwrap();

@@ -88,8 +88,9 @@ struct Tried {
 }
 
 impl Tried {
-    fn unknown_count(&self) -> usize {
-        self.parts.iter().filter(|part| matches!(part, Part::Unknown(_))).count()
+    /// The places of the partitions that are not there.
+    fn unknown(&self) -> BTreeSet<usize> {
+        (0..).zip(&self.parts).filter(|(_, part)| matches!(part, Part::Unknown(_))).map(|(i, _)| i).collect()
     }
 }
 
@@ -167,7 +168,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     // A replica is heard of in its idle partitions as often as if each of its fetches read them.
     let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
     let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    Step::Later(Box::pin(fetch.wait(deadline, tried.unknown_count())))
+    Step::Later(Box::pin(fetch.wait(deadline, tried.unknown())))
 }
 
 fn isolation_of(level: i8) -> Option<Isolation> {
@@ -383,8 +384,8 @@ impl Fetch {
         watch
     }
 
-    /// Tries again whenever there may be more, and answers what there is at the deadline. `unknown_count` partitions were not there at the first try.
-    async fn wait(mut self, deadline: Tick, unknown_count: usize) -> Answer<FetchResponse> {
+    /// Tries again whenever there may be more, and answers what there is at the deadline. `unknown` is of the first try.
+    async fn wait(mut self, deadline: Tick, mut unknown: BTreeSet<usize>) -> Answer<FetchResponse> {
         let waiter = self.context.round.as_ref().map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
         let (cx, mut parked) = (Arc::clone(&self.cx), None);
         if let Reader::Replica(copying) = &mut self.by {
@@ -407,7 +408,8 @@ impl Fetch {
             }
             let is_released = !may_wait || parked.as_ref().is_some_and(Parked::is_released);
             // Who does not hear of a deletion would read on at the same offset in the next topic of that name.
-            let is_urgent = tried.urgent || unknown_count < tried.unknown_count();
+            let before = std::mem::replace(&mut unknown, tried.unknown());
+            let is_urgent = tried.urgent || !unknown.is_subset(&before);
             if !tried.hopeful || is_urgent || self.bytes_min <= tried.bytes_len || timer.is_elapsed() || is_released {
                 drop(parked);
                 return self.answer(tried);
