@@ -31,7 +31,7 @@ fn the_second_of_two_things_is_asked_about_before_the_first_is_answered() {
 #[test]
 fn a_mirror_asks_about_topics_and_groups_together_on_both_sides() {
     let of_source = [ApiKey::DescribeConfigs, ApiKey::OffsetCommit].map(|api| (true, api));
-    let of_target = [ApiKey::CreateTopics, ApiKey::OffsetFetch].map(|api| (false, api));
+    let of_target = [ApiKey::CreateTopics, ApiKey::DescribeConfigs, ApiKey::OffsetFetch].map(|api| (false, api));
     for (is_source, api) in of_source.into_iter().chain(of_target) {
         let (from, to) = (Watched::start(), Watched::start());
         for name in ["a", "b"] {

@@ -140,6 +140,7 @@ impl<'a> Relay<'a> {
                 self.targets.insert(topic.clone(), id_of(self.to, &route.to));
             }
         }
+        self.retention.learn(self.to, routes);
         Ok(())
     }
 

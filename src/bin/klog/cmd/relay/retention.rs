@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klog::client::{ConfigEntry, ConfigResource};
 use klog::types::{TopicName, WallMs};
 
+use super::Route;
 use crate::output::Talk;
 use crate::session::Session;
 use crate::text::time::{now_ms, show_time};
@@ -11,16 +13,32 @@ use crate::text::time::{now_ms, show_time};
 /// A topic in its cluster.
 pub type Side<'a> = (&'a Session, &'a TopicName);
 
-/// For each source that has had records: for how many milliseconds its target keeps them, while a warning may still be due.
+/// For each source: for how many milliseconds its target keeps them, while a warning may still be due.
 #[derive(Default)]
 pub struct Retention(BTreeMap<TopicName, Option<i64>>);
 
 impl Retention {
+    /// Asks about the targets of these sources, all together.
+    pub fn learn(&mut self, to: &Session, routes: &BTreeMap<TopicName, Route>) {
+        let new: Vec<_> = routes.iter().filter(|(source, _)| !self.0.contains_key(*source)).collect();
+        let targets: Vec<_> = new.iter().map(|(_, route)| ConfigResource::topic(route.to.as_str())).collect();
+        let described = to.wait(to.client.admin().describe_configs(&targets, false)).unwrap_or_default();
+        for ((source, _), (_, entries)) in new.into_iter().zip(described) {
+            self.0.insert(source.clone(), entries.ok().and_then(|entries| kept_ms(&entries)));
+        }
+    }
+
     /// A record of that time has gone over: warns, once for each topic, where the target takes it for expired and the source keeps more.
     pub fn check(&mut self, talk: Talk, from: Side<'_>, to: Side<'_>, oldest: WallMs) {
-        let kept = self.0.entry(from.1.clone()).or_insert_with(|| kept_ms(to));
-        let Some(ms) = kept.take_if(|ms| *ms < now_ms().saturating_sub(oldest.0)) else { return };
-        if kept_ms(from).is_none_or(|source_ms| ms < source_ms) {
+        let Some(kept) = self.0.get_mut(from.1) else { return };
+        let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
+        let ask = |(session, topic): Side<'_>| kept_ms(&session.topic_settings(topic.as_str()).ok()?);
+        if kept.as_mut().is_some_and(is_expired) {
+            // Who follows may have asked long ago.
+            *kept = ask(to);
+        }
+        let Some(ms) = kept.take_if(is_expired) else { return };
+        if ask(from).is_none_or(|source_ms| ms < source_ms) {
             let (target, time) = (to.1, show_time(oldest.0));
             talk.warn(format!(
                 "the target '{target}' has retention.ms={ms}, and may soon delete records as old as that of {time}: \
@@ -30,9 +48,8 @@ impl Retention {
     }
 }
 
-/// For how long from their own times on a topic keeps records; `None` where that has no end, or cannot be read.
-fn kept_ms((session, topic): Side<'_>) -> Option<i64> {
-    let entries = session.topic_settings(topic.as_str()).ok()?;
+/// For how long from their own times on a topic keeps records; `None` where that has no end.
+fn kept_ms(entries: &[ConfigEntry]) -> Option<i64> {
     let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
     let deletes = value("cleanup.policy")?.contains("delete") && value("message.timestamp.type") != Some("LogAppendTime");
     value("retention.ms")?.parse().ok().filter(|ms| deletes && 0 <= *ms)
