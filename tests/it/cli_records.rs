@@ -152,7 +152,7 @@ fn failures_say_what_to_do() {
         (&["produce", "nothing"], 1, "--create makes it"),
         (&["consume", "t", "-p", "0-200000"], 2, "no more than 100000 partitions"),
         (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "inside of %h"),
-        (&["produce", "t", "-f", "%k{18446744073709551615}%v"], 2, "modifier"),
+        (&["produce", "t", "-f", "%k{18446744073709551615}%v"], 2, "more than 4294967295 bytes"),
         (&["bench", "produce", "--size", "18446744073709551615"], 2, "at most 104857600 bytes"),
         (&["consume", "t", "-o", "foo"], 2, "'foo' is not a position"),
         (&["consume", "t", "-o", "@12:30"], 2, "'@12:30' is not a position"),

@@ -4,6 +4,7 @@
 //! Where no field has a size, the text at the end of the format ends each record, whatever else is wrong with it: a bad one costs no other.
 
 use std::borrow::Cow;
+use std::num::IntErrorKind;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -447,6 +448,9 @@ fn coding(letter: char, modifier: Option<&str>) -> Result<Coding, String> {
         Some(size) => match size.parse::<u32>() {
             Ok(0) => Err(format!("%{letter}{{{size}}} would read nothing")),
             Ok(len) => Ok(Coding::Fixed(len as usize)),
+            Err(error) if *error.kind() == IntErrorKind::PosOverflow => {
+                Err(format!("%{letter}{{{size}}} would read more than {} bytes, which no record has", u32::MAX))
+            }
             Err(_) => Err(format!("unknown modifier {{{size}}} of %{letter}")),
         },
     }
@@ -611,5 +615,6 @@ mod tests {
         for format in ["", "text", "%k%v", "%v%k\n", "%q", "%v{hxe}", "%p{big7}", "%h{%k=%v;}%v", "%H %h{%k}%v", "%", r"\q", "%v{0}"] {
             assert!(InputFormat::parse(format).is_err(), "{format}");
         }
+        assert!(InputFormat::parse("%v{4294967296}").is_err_and(|error| error.to_string().contains("more than 4294967295 bytes")));
     }
 }
