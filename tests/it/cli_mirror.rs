@@ -18,7 +18,7 @@ struct Follower {
 impl Follower {
     fn start(from: &str, to: &Node) -> Follower {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        let mut child = command.args(["mirror", from, to.address(), "--follow"]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = command.args(["mirror", from, to.address(), "--follow", "--groups", "g"]).stderr(Stdio::piped()).spawn().unwrap();
         let says = Box::new(BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap));
         Follower { child, says }
     }
@@ -205,4 +205,28 @@ fn a_source_that_grows_does_not_hide_that_its_target_is_gone() {
     mirror.says("new in the source: t");
     ok(&from, &["produce", "t", "-p", "0"], b"2\n");
     mirrored("1\n2\n");
+}
+
+/// Its first partition is read on at once; when the second is missed, the topic is left and taken in again.
+#[test]
+fn a_topic_that_is_taken_in_again_goes_on_where_it_was_and_so_do_its_groups() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t", "--create=2", "-p", "0"], lines(1..=2).as_bytes());
+    let mut mirror = Follower::start(from.address(), &to);
+    let mirrored = |expected: String| {
+        until("it is mirrored", LONG, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(expected.as_bytes()).then_some(()));
+    };
+    mirrored(lines(1..=2));
+    ok(&from, &["topic", "delete", "t", "-y"], b"");
+    ok(&from, &["produce", "t", "--create=1"], lines(3..=6).as_bytes());
+    mirror.says("deleted in the source: t");
+    // A fetch is under way still.
+    ok(&from, &["produce", "t"], b"7\n");
+    mirror.says("new in the source: t");
+    ok(&from, &["produce", "t"], b"8\n");
+    mirrored(lines(8..=8));
+    check(&to, &["consume", "t", "-e"], &lines(1..=8));
+    check(&from, &["consume", "t", "-g", "g", "-c", "1"], "3\n");
+    let moved = until("the group is moved", LONG, || Some(klog(&to, &["group", "export", "g"], b"").stdout).filter(|out| !out.is_empty()));
+    assert_eq!(String::from_utf8_lossy(&moved), "t,0,3\n");
 }

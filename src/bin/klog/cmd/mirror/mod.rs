@@ -291,7 +291,7 @@ impl Mirror {
         }
         relay.lead(&routes(&topics))?;
         let begin = self.begin(&topics, &read, true)?;
-        relay.read(&begin.positions)?;
+        relay.read(&begin.positions, &begin.noted)?;
         let names: BTreeSet<&str> = begin.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
         if !names.is_empty() {
             self.talk.note(format!("new in the source: {}", names.into_iter().collect::<Vec<_>>().join(", ")));
@@ -303,10 +303,9 @@ impl Mirror {
     fn run(&self, topics: &[TopicInfo], later: Option<Later<'_>>) -> anyhow::Result<()> {
         let follow = later.is_some();
         let Begin { positions, noted, total } = self.begin(topics, &BTreeSet::new(), follow)?;
-        let trails = noted.iter().map(|(tp, (_, trail))| (tp.clone(), trail.clone())).collect();
         let mut stop = Stop::install(self.talk)?;
-        let mut relay = Relay::new(&self.from, &self.to, &routes(topics), trails, None, self.talk)?;
-        relay.read(&positions)?;
+        let mut relay = Relay::new(&self.from, &self.to, &routes(topics), None, self.talk)?;
+        relay.read(&positions, &noted)?;
         let began = Instant::now();
         let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(total)?), Unit::Records);
         let mut settled = noted;
@@ -373,13 +372,19 @@ impl Mirror {
         failure: impl Fn(&TopicName) -> Failure,
     ) -> Result<bool, Failure> {
         let Some(first) = topics.first() else { return Ok(false) };
-        settled.retain(|tp, _| !topics.contains(&tp.topic));
+        let mut left: Settled = settled.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect();
         if !self.follows {
             // The other topics are not to come twice for it.
             drop(self.commit(settled));
             return Err(failure(first));
         }
         relay.leave(topics);
+        // One that was made again with fewer partitions is left, too. Those go on from here, so nothing of them is stored meanwhile.
+        if let Ok(now) = self.from.wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned())))) {
+            left.retain(|tp, (_, trail)| now.topics.get(&tp.topic).is_some_and(|topic| topic.id.is_some() && topic.id == trail.topic));
+            left.keys().for_each(|tp| relay.write_no_more(&tp.topic));
+            drop(self.commit(&left));
+        }
         self.forget_settings(|topic| topics.contains(topic));
         self.talk.note(format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
         Ok(true)

@@ -87,18 +87,16 @@ pub struct Relay<'a> {
 }
 
 impl<'a> Relay<'a> {
-    /// Makes both sides ready. `trails`: what is known of earlier runs. With `txn`, a transactional id, records go over in transactions that
-    /// also hold the positions, as those of the group of that name, so that each record comes once however often a run ends early; both
-    /// sides are one cluster then.
+    /// Makes both sides ready. With `txn`, a transactional id, records go over in transactions that also hold the positions, as those of the
+    /// group of that name, so that each record comes once however often a run ends early; both sides are one cluster then.
     pub fn new(
         from: &'a Session,
         to: &'a Session,
         routes: &BTreeMap<TopicName, Route>,
-        trails: BTreeMap<TopicPartition, Trail>,
         txn: Option<&str>,
         talk: Talk,
     ) -> anyhow::Result<Relay<'a>> {
-        let ledger = Arc::new(Mutex::new(Ledger { trails, ..Ledger::default() }));
+        let ledger = Arc::new(Mutex::new(Ledger::default()));
         let shared = Arc::clone(&ledger);
         let take = move |deliveries: &Deliveries| lock(&shared).take(deliveries);
         let producer = match txn {
@@ -144,8 +142,13 @@ impl<'a> Relay<'a> {
         Ok(())
     }
 
-    /// Says what to read, beside what is read already: from where, and up to where.
-    pub fn read(&mut self, positions: &[(TopicPartition, Position, Option<Offset>)]) -> anyhow::Result<()> {
+    /// Says what to read, beside what is read already: from where, and up to where. `noted`: where earlier records of these partitions
+    /// went, as far as that is true of the topics that have their names now.
+    pub fn read(
+        &mut self,
+        positions: &[(TopicPartition, Position, Option<Offset>)],
+        noted: &BTreeMap<TopicPartition, (Offset, Trail)>,
+    ) -> anyhow::Result<()> {
         let assigned: Vec<(TopicPartition, Position)> = positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
         let held = self.consumer.assignment();
         self.from.wait(self.consumer.assign_more(&assigned))?;
@@ -153,6 +156,10 @@ impl<'a> Relay<'a> {
             self.open.insert(tp.clone());
             self.ends.insert(tp.clone(), *end);
             self.follows |= end.is_none();
+            match noted.get(tp) {
+                Some((_, trail)) => lock(&self.ledger).trails.insert(tp.clone(), trail.clone()),
+                None => lock(&self.ledger).trails.remove(tp),
+            };
             if let Some((_, route)) = self.writers.get(&tp.topic).filter(|(_, route)| route.keeps_partitions) {
                 let target = TopicPartition { topic: route.to.clone(), partition: tp.partition };
                 lock(&self.ledger).sources.insert(target, tp.clone());
@@ -160,9 +167,8 @@ impl<'a> Relay<'a> {
         }
         // Whoever follows waits for as long as it takes.
         self.consumer.give_up_after((!self.follows).then_some(LEADERLESS_MAX));
-        // Those of a topic that was left and came again. Where its earlier records went says nothing of these.
+        // Those of a topic that was left and came again.
         for (tp, position) in assigned.iter().filter(|(tp, _)| held.contains(tp)) {
-            lock(&self.ledger).trails.remove(tp);
             self.consumer.seek(tp, *position)?;
             self.consumer.resume(tp);
         }
@@ -299,12 +305,17 @@ impl<'a> Relay<'a> {
     /// lacks what came before.
     pub fn leave(&mut self, topics: &BTreeSet<TopicName>) {
         for topic in self.with_remade_target().intersection(topics) {
-            self.writers.remove(topic);
+            self.write_no_more(topic);
         }
         let is_left = |tp: &TopicPartition| topics.contains(&tp.topic);
         self.ends.keys().filter(|tp| is_left(tp)).for_each(|tp| self.consumer.pause(tp));
         self.open.retain(|tp| !is_left(tp));
         self.ends.retain(|tp, _| !is_left(tp));
+    }
+
+    /// What was read ahead of this topic is not stored, until it is taken in again: it will be read again then.
+    pub fn write_no_more(&mut self, topic: &TopicName) {
+        self.writers.remove(topic);
     }
 
     /// How many records were stored.

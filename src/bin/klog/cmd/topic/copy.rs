@@ -89,7 +89,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let tps = place::partitions_of(&session, from.as_str(), None)?;
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
-    let mut relay = Relay::new(&session, &session, &routes, BTreeMap::new(), txn, talk)?;
+    let mut relay = Relay::new(&session, &session, &routes, txn, talk)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
     let isolation: Isolation = session.client.config().consumer.isolation;
@@ -113,7 +113,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Partitions with nothing to copy matter only for their positions.
     let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || *end != start.offset();
     let positions: Vec<_> = tps.iter().filter_map(place).filter(is_wanted).collect();
-    relay.read(&positions)?;
+    relay.read(&positions, &BTreeMap::new())?;
     if txn.is_some() {
         // From here on a later run knows that the target is this copy's.
         relay.turn()?;
