@@ -19,8 +19,8 @@ type Event = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str]), &TcpStream) + Send>;
 /// What is still to happen, in this order.
 type Events = Mutex<Vec<(ApiKey, Event)>>;
 
-/// What is said in the node's place: a whole answer without its length, to a request with that header.
-type Said = Box<dyn Fn(&RequestHeader) -> Vec<u8> + Send>;
+/// What is said in the node's place: a whole answer without its length, to that request. `None` leaves it to the node.
+type Said = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// For which kinds of request, and how many more times.
 type Sayings = Mutex<Vec<(ApiKey, usize, Said)>>;
@@ -93,9 +93,7 @@ impl Watched {
     /// The node gets the next request of this kind otherwise than it was sent, and so answers what it never would.
     pub fn changes<R: Request>(&self, change: impl FnOnce(&mut R) + Send + 'static) {
         self.before(R::KEY, |bytes, _| {
-            let mut input = Reader::new(std::mem::take(bytes).into());
-            let header = RequestHeader::read(&mut input).unwrap();
-            let mut request = R::get(R::KEY.version(header.version), &mut input).unwrap();
+            let (header, mut request) = decoded::<R>(bytes);
             change(&mut request);
             *bytes = encode_request(&header, &request).bytes;
         });
@@ -114,13 +112,17 @@ impl Watched {
     where
         R::Response: Send + 'static,
     {
-        let answer = move |header: &RequestHeader| {
-            let mut out = Writer::default();
-            write_response_header(R::KEY, header.version, header.correlation_id, &mut out);
-            response.put(R::KEY.version(header.version), &mut out);
-            out.bytes
-        };
+        let answer = move |request: &[u8]| Some(encoded::<R>(&decoded::<R>(request).0, &response));
         self.said.lock().unwrap().push((R::KEY, count, Box::new(answer)));
+    }
+
+    /// From now on those requests of this kind get an answer for which `say` has one.
+    pub fn answers_some<R: Request>(&self, say: impl Fn(R) -> Option<R::Response> + Send + 'static) {
+        let answer = move |request: &[u8]| {
+            let (header, request) = decoded::<R>(request);
+            Some(encoded::<R>(&header, &say(request)?))
+        };
+        self.said.lock().unwrap().push((R::KEY, usize::MAX, Box::new(answer)));
     }
 
     /// While the way is cut, each request ends its connection.
@@ -155,12 +157,11 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, said: &Say
         if request.is_empty() || is_cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let header = || RequestHeader::read(&mut Reader::new(request.clone().into())).unwrap();
         let mut said = said.lock().unwrap();
         let saying = said.iter_mut().find(|(api, count, _)| 0 < *count && request.starts_with(&api.number().to_be_bytes()));
-        let answer = saying.map(|(_, count, say)| {
+        let answer = saying.and_then(|(_, count, say)| {
             *count -= 1;
-            say(&header())
+            say(&request)
         });
         drop(said);
         match answer {
@@ -168,6 +169,20 @@ fn forward(mut near: TcpStream, mut far: &TcpStream, events: &Events, said: &Say
             None => far.write_all(&framed(&request))?,
         }
     }
+}
+
+fn decoded<R: Request>(request: &[u8]) -> (RequestHeader, R) {
+    let mut input = Reader::new(request.to_vec().into());
+    let header = RequestHeader::read(&mut input).unwrap();
+    let request = R::get(R::KEY.version(header.version), &mut input).unwrap();
+    (header, request)
+}
+
+fn encoded<R: Request>(header: &RequestHeader, response: &R::Response) -> Vec<u8> {
+    let mut out = Writer::default();
+    write_response_header(R::KEY, header.version, header.correlation_id, &mut out);
+    response.put(R::KEY.version(header.version), &mut out);
+    out.bytes
 }
 
 fn framed(request: &[u8]) -> Vec<u8> {

@@ -1,8 +1,11 @@
 //! Verbs whose answers get lost on the way, and whose records go before they are read: what they say then is true.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::FetchRequest;
-use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
+use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, ResponseGroup as FetchedGroup};
 use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic};
@@ -205,6 +208,32 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
     assert!(code == Some(1) && said.contains(twice), "{said}");
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     check(&watched.node, &["consume", "c", "-e", "-X", "isolation.level=read_committed"], &lines(1..=6));
+}
+
+/// As where a log is cut after its end was pinned.
+#[test]
+fn an_end_that_the_log_has_lost_is_not_waited_for() {
+    let (watched, other) = (Watched::start(), Node::start());
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    let is_cut = Arc::new(AtomicBool::new(false));
+    let was_cut = Arc::clone(&is_cut);
+    watched.answers_some(move |asked: ListOffsetsRequest| {
+        let offset = if asked.topics[0].partitions[0].timestamp == -1 { 9 } else { 0 };
+        let topics =
+            vec![k02::ResponseTopic { name: "t".into(), partitions: vec![k02::ResponsePartition { offset, ..Default::default() }] }];
+        (!was_cut.load(Ordering::Relaxed)).then(|| ListOffsetsResponse { topics, ..Default::default() })
+    });
+    for words in ["consume t -e", "consume t -e -g g", &format!("mirror {} {} -t t", watched.address, other.address())] {
+        let is_cut = Arc::clone(&is_cut);
+        is_cut.store(false, Ordering::Relaxed);
+        watched.before(ApiKey::Fetch, move |_, _| is_cut.store(true, Ordering::Relaxed));
+        let (code, said) = through(&watched, words, b"");
+        assert!(
+            code == Some(0) && said.contains("t-0 went up to offset 9, and has lost records since: it is read up to 3"),
+            "{words}: {said}"
+        );
+    }
+    check(&other, &["consume", "t", "-e"], &lines(1..=3));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use klog::client::{Admin, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
@@ -9,6 +10,9 @@ use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition
 use crate::output::Talk;
 use crate::session::Session;
 use crate::text::offsets::Edge;
+
+/// How long a question about ends may hold up the reading.
+pub const ASIDE_MAX: Duration = Duration::from_secs(1);
 
 /// The partitions of a topic, or those of them that were asked for.
 pub fn partitions_of(session: &Session, topic: &str, wanted: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
@@ -85,6 +89,33 @@ impl Ends {
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.known.keys()
     }
+}
+
+/// Of partitions that are read up to these ends, those whose logs have lost records since and will not come to them, each told and with
+/// where it ends now. Leaders are asked only where a fetch has said so.
+pub async fn cut_ends<'a>(
+    talk: Talk,
+    consumer: &Consumer,
+    ends: impl Iterator<Item = (&'a TopicPartition, Offset)>,
+) -> Vec<(TopicPartition, Offset)> {
+    // Who stands behind the log's end is about to go back, and must not look as if it were done.
+    let is_short = |tp, end| consumer.position(tp).zip(consumer.end_heard(tp)).is_some_and(|(at, heard)| (at..end).contains(&heard));
+    let doubted: BTreeMap<_, _> = ends.filter(|(tp, end)| is_short(*tp, *end)).collect();
+    if doubted.is_empty() {
+        return Vec::new();
+    }
+    let asked: Vec<_> = doubted.keys().map(|tp| ((*tp).clone(), OffsetSpec::Latest)).collect();
+    let client = consumer.client();
+    let listed = client.admin().within(ASIDE_MAX).list_offsets(&asked, client.config().consumer.isolation).await;
+    let mut cut = Vec::new();
+    for (tp, listed) in listed.into_iter().flatten() {
+        let ends = listed.ok().and_then(|listed| listed.offset).zip(doubted.get(&tp));
+        if let Some((now, was)) = ends.filter(|(now, was)| now < *was) {
+            talk.warn(format!("{tp} went up to offset {was}, and has lost records since: it is read up to {now}"));
+            cut.push((tp, now));
+        }
+    }
+    cut
 }
 
 /// Tells where reading does not go on from where it was.

@@ -136,6 +136,11 @@ impl Consumer {
         readable.is_some_and(|reading| reading.position.zip(reading.end).is_none_or(|(position, end)| position < end))
     }
 
+    /// Where a partition ended when its leader last answered, for this consumer's isolation level. A new leader may say less than there is.
+    pub fn end_heard(&self, tp: &TopicPartition) -> Option<Offset> {
+        self.board.state().partitions.get(tp)?.end
+    }
+
     /// Whether a partition waits for its leader: nobody has said yet where reading begins, or it could not be read when that was last tried.
     /// Leaders come and go, so once is nothing to speak of.
     pub fn waits_for_leader(&self, tp: &TopicPartition) -> bool {

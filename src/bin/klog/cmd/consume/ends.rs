@@ -20,6 +20,8 @@ pub struct Plan {
     otherwise: Option<Position>,
     /// `None`: there is no end.
     to: Option<BTreeMap<TopicPartition, Offset>>,
+    /// Whether the ends may lie behind the last records, and are waited for.
+    awaits_ends: bool,
     /// Those that are read and not done.
     open: BTreeSet<TopicPartition>,
     /// Those among them that did not say where they start and end, which it takes to know where reading begins in them.
@@ -106,6 +108,7 @@ impl Plan {
         {
             let exact = |tp: &TopicPartition| ends.of(tp).and_then(|(start, end)| place::within(to, start, end));
             pinned = ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect();
+            self.awaits_ends = true;
         }
         if self.known {
             // Partitions with nothing in the range are not read at all.
@@ -145,6 +148,18 @@ impl Plan {
     /// One after the last offset to read. What was not there when ends were pinned has nothing before its own.
     pub fn end(&self, tp: &TopicPartition) -> Option<Offset> {
         self.to.as_ref().map(|to| to.get(tp).copied().unwrap_or_default())
+    }
+
+    /// The ends that were there when they were pinned, of the partitions that are not done.
+    pub fn ends_seen(&self) -> impl Iterator<Item = (&TopicPartition, Offset)> {
+        self.open.iter().filter(|_| !self.awaits_ends).filter_map(|tp| Some((tp, self.end(tp)?)))
+    }
+
+    /// These logs end sooner by now.
+    pub fn cut(&mut self, ends: Vec<(TopicPartition, Offset)>) {
+        if let Some(to) = &mut self.to {
+            to.extend(ends);
+        }
     }
 
     /// A group gave us a partition. Gives whether there is nothing to read in it.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use klog::client::{Client, ClientError, Cluster, ErrorCode, OffsetSpec, Position, TopicInfo, Topics};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
@@ -12,9 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::ends::Plan;
 use super::{Reading, TOLD_AFTER};
-
-/// How long a leader that has just said where a partition starts is waited for to say where it ends. Others' records wait meanwhile.
-const PLACE_MAX: Duration = Duration::from_secs(1);
+use crate::cmd::place::ASIDE_MAX;
 
 /// Which topics are read.
 #[derive(Clone, Debug)]
@@ -145,7 +143,7 @@ impl Reading<'_> {
         }
         let client = self.consumer.client();
         let asked: Vec<(TopicPartition, OffsetSpec)> = starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-        let answer = client.admin().within(PLACE_MAX).list_offsets(&asked, client.config().consumer.isolation).await;
+        let answer = client.admin().within(ASIDE_MAX).list_offsets(&asked, client.config().consumer.isolation).await;
         let mut ends: BTreeMap<_, _> = answer.into_iter().flatten().collect();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {

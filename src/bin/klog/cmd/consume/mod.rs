@@ -234,6 +234,9 @@ impl Reading<'_> {
             match event {
                 None => {
                     let began = Instant::now();
+                    if idle {
+                        plan.cut(place::cut_ends(self.talk, &self.consumer, plan.ends_seen()).await);
+                    }
                     full = self.idle(options.count, plan, idle)?;
                     // The time that a slow reader takes is no silence of the brokers.
                     last_record += began.elapsed();

@@ -203,7 +203,11 @@ impl<'a> Relay<'a> {
                 None => {
                     // No more comes soon: what waits for company goes now.
                     self.producer.nudge();
-                    idle = true;
+                    if std::mem::replace(&mut idle, true) {
+                        let ends = self.open.iter().filter_map(|tp| Some((tp, self.end(tp)?)));
+                        let cut = self.from.wait(place::cut_ends(self.talk, &self.consumer, ends));
+                        self.ends.extend(cut.into_iter().map(|(tp, end)| (tp, Some(end))));
+                    }
                     self.close_reached(|relay, tp| relay.consumer.position(tp));
                 }
                 Some(Event::Records(fetched)) => {
