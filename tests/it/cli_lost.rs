@@ -292,3 +292,24 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
     check(&other, &["consume", "t", "-e"], &lines(1..=11));
     check(&other, &["consume", "t", "-e", "-g", "idle"], &lines(7..=11));
 }
+
+#[test]
+fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
+    let data = tempfile::tempdir().unwrap();
+    let segment = data.path().join("t-0/00000000000000000000.log");
+    let mut node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], lines(1..=3).as_bytes());
+    node.stop();
+    let kept_len = std::fs::metadata(&segment).unwrap().len();
+    let mut node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], lines(4..=6).as_bytes());
+    ok(&node, &["consume", "t", "-g", "g", "-e"], b"");
+    node.stop();
+    std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_len).unwrap();
+    let node = Node::open(data.path(), &[]);
+    ok(&node, &["produce", "t"], b"7\n");
+    assert_eq!(klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"").status.code(), Some(1));
+    let output = klog(&node, &["consume", "t", "-g", "g", "-e"], b"");
+    assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("it is read from 3 on"), "{output:?}");
+    check(&node, &["group", "export", "g"], "t,0,4\n");
+}

@@ -26,6 +26,8 @@ pub struct Plan {
     open: BTreeSet<TopicPartition>,
     /// Those among them that did not say where they start and end, which it takes to know where reading begins in them.
     unplaced: BTreeMap<TopicPartition, Edge>,
+    /// Positions of a group that lie behind the end of their logs: nothing is reached there, for the consumer is about to go back.
+    beyond: BTreeMap<TopicPartition, Offset>,
     /// Without a group all partitions are known from the start; in one, an assignment has to come first.
     known: bool,
     in_group: bool,
@@ -168,6 +170,11 @@ impl Plan {
         self.reached(tp, position.offset().unwrap_or(Offset::ZERO))
     }
 
+    /// The log has lost the records before this position of the group.
+    pub fn stands_beyond(&mut self, tp: TopicPartition, position: Offset) {
+        self.beyond.insert(tp, position);
+    }
+
     /// Partitions in which nobody knows yet where reading begins.
     pub fn unplaced(&self) -> impl Iterator<Item = &TopicPartition> {
         self.unplaced.keys()
@@ -197,6 +204,7 @@ impl Plan {
     pub fn lost(&mut self, tp: &TopicPartition) {
         self.open.remove(tp);
         self.unplaced.remove(tp);
+        self.beyond.remove(tp);
     }
 
     /// Partitions were taken: the next assignment says what there is to do.
@@ -206,6 +214,10 @@ impl Plan {
 
     /// Reading came to this offset. Gives whether the partition is done.
     pub fn reached(&mut self, tp: &TopicPartition, next: Offset) -> bool {
+        if self.beyond.get(tp) == Some(&next) {
+            return false;
+        }
+        self.beyond.remove(tp);
         let done = self.end(tp).is_some_and(|end| end <= next);
         if done {
             self.open.remove(tp);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Position};
+use klog::client::{ClientError, CommittedOffset, Isolation, OffsetSpec, Position};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -44,6 +44,7 @@ impl Reading<'_> {
                 asked => break asked?,
             }
         };
+        self.find_beyond(&committed, plan).await?;
         for tp in &tps {
             let position = match committed.get(tp) {
                 Some(committed) => {
@@ -68,6 +69,23 @@ impl Reading<'_> {
         self.ours.extend(tps.iter().cloned());
         plan.joined();
         self.talk.explain(format!("assigned {}", tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")));
+        Ok(())
+    }
+
+    /// A position behind the pinned end is that of a member that has read on, or of a log that has lost records. Others have their offsets then.
+    async fn find_beyond(&self, committed: &BTreeMap<TopicPartition, CommittedOffset>, plan: &mut Plan) -> Result<(), ClientError> {
+        let behind = committed.iter().filter(|(tp, at)| plan.end(tp).is_some_and(|end| end < at.offset));
+        let asked: Vec<_> = behind.map(|(tp, _)| (tp.clone(), OffsetSpec::Latest)).collect();
+        if asked.is_empty() {
+            return Ok(());
+        }
+        for (tp, listed) in self.consumer.client().admin().list_offsets(&asked, Isolation::ReadUncommitted).await? {
+            if let Some((end, at)) = listed?.offset.zip(committed.get(&tp))
+                && end < at.offset
+            {
+                plan.stands_beyond(tp, at.offset);
+            }
+        }
         Ok(())
     }
 
