@@ -94,3 +94,48 @@ fn a_signal_ends_the_wait_for_a_reader_behind_a_whole_record() {
     assert_eq!((code, stderr.as_str()), (Some(0), ""));
     assert!(rest == lines(2..=u32::try_from(rest.lines().count()).unwrap() + 1), "it ends with {:?}", rest.lines().last());
 }
+
+/// Takes line after line, with a look at the group between them, until the member ends. Gives its exit code and what it said.
+fn take_slowly(node: &Node, mut member: Following) -> (Option<i32>, String) {
+    while 0 < member.stdout.read_line(&mut String::new()).unwrap() {
+        klog(node, &["group", "describe", "g"], b"");
+    }
+    let (code, _, said) = member.ended();
+    (code, said)
+}
+
+fn node_with_quick_heartbeats() -> Node {
+    let node = Node::start_with(&["--set=group.consumer.min.heartbeat.interval.ms=100", "--set=group.consumer.heartbeat.interval.ms=100"]);
+    ok(&node, &["produce", "t"], lines(1..=900).as_bytes());
+    node
+}
+
+#[test]
+fn a_topic_that_is_deleted_before_its_end_is_no_success() {
+    for (protocol, is_remade) in [("classic", false), ("consumer", false), ("consumer", true)] {
+        let node = node_with_quick_heartbeats();
+        let mut member = member(&node, &["-e", "--protocol", protocol, "-X", "metadata.max.age.ms=100"]);
+        member.expect("1\n");
+        ok(&node, &["topic", "delete", "t", "-y"], b"");
+        if is_remade {
+            let state = || String::from_utf8(klog(&node, &["group", "describe", "g", "--json"], b"").stdout).unwrap();
+            until("the group has missed it", LONG, || (!state().contains("Stable")).then_some(()));
+            ok(&node, &["produce", "t"], b"new\n");
+        }
+        let (code, said) = take_slowly(&node, member);
+        assert!(
+            code == Some(1) && ["made again", "topic 't' does not exist"].iter().any(|words| said.contains(words)),
+            "{protocol}: {code:?} {said}"
+        );
+    }
+}
+
+#[test]
+fn who_reads_to_an_end_is_done_when_another_member_has_got_everything() {
+    let node = node_with_quick_heartbeats();
+    let by_name = ["--protocol", "consumer", "-X", "group.remote.assignor=range", "--instance-id"];
+    let mut first = member(&node, &[&by_name[..], &["z", "-e"]].concat());
+    first.expect("1\n");
+    let _second = member(&node, &[&by_name[..], &["a"]].concat());
+    assert_eq!(take_slowly(&node, first).0, Some(0));
+}

@@ -162,6 +162,8 @@ impl Member {
             }
             self.board.state().remove(&revoked);
             self.owned.retain(|tp| !revoked.contains(tp));
+            // Who has nothing left is told so once that is settled, as one who never had anything.
+            self.told &= !self.readable(&self.owned).is_empty();
         }
         let added: BTreeSet<TopicPartition> = assigned.difference(&self.owned).cloned().collect();
         let read = self.readable(&added);

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, CommittedOffset, Isolation, OffsetSpec, Position};
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::client::{ClientError, Cluster, CommittedOffset, Isolation, OffsetSpec, Position, Topics};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::ends::Plan;
@@ -14,6 +14,11 @@ use crate::exit::{self, Failure};
 
 /// How long a member that ends waits until its group takes commits again.
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
+
+/// Whether the topic of a partition is known to be another than that of this id.
+fn is_remade(cluster: &Cluster, tp: &TopicPartition, id: Option<TopicId>) -> bool {
+    id.zip(cluster.topics.get(&tp.topic).and_then(|topic| topic.id)).is_some_and(|(then, now)| then != now)
+}
 
 impl Reading<'_> {
     pub(super) async fn subscribe(&mut self, options: &Options, topics: &[TopicName]) -> anyhow::Result<()> {
@@ -32,7 +37,16 @@ impl Reading<'_> {
 
     /// In a group: where nothing was committed, reading begins as `-o` says.
     pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> anyhow::Result<()> {
-        let tps: Vec<TopicPartition> = partitions.iter().cloned().collect();
+        let mut tps = Vec::new();
+        for tp in partitions {
+            // The end that was pinned in one topic means nothing in the next of its name.
+            if self.unfinished.remove(tp).is_some_and(|id| is_remade(&self.consumer.client().cluster(), tp, id)) {
+                self.consumer.pause(tp);
+                self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+            } else {
+                tps.push(tp.clone());
+            }
+        }
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
         let committed = loop {
             let asked = tokio::select! {
@@ -95,10 +109,31 @@ impl Reading<'_> {
             plan.left();
         }
         for tp in partitions {
+            if plan.has_end() && plan.open().contains(tp) {
+                self.unfinished.insert(tp.clone(), self.consumer.topic_id(tp));
+            }
             self.ours.remove(tp);
             self.forget(tp);
             plan.lost(tp);
         }
+    }
+
+    /// What the group took away before its end is another member's to read, unless it went with its topic.
+    pub(super) async fn check_unfinished(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
+        let by_topic: BTreeMap<_, _> =
+            std::mem::take(&mut self.unfinished).into_iter().map(|(tp, id)| (tp.topic.clone(), (tp, id))).collect();
+        if by_topic.is_empty() {
+            return Ok(());
+        }
+        let cluster = self.consumer.client().metadata(Topics::Named(&by_topic.keys().cloned().collect::<Vec<_>>())).await?;
+        for (topic, (tp, id)) in by_topic {
+            if !cluster.topics.contains_key(&topic) {
+                self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
+            } else if is_remade(&cluster, &tp, id) {
+                self.fail(&tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+            }
+        }
+        Ok(())
     }
 
     /// What may be committed: where reading began, and what the reader has taken since.
