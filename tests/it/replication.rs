@@ -642,6 +642,22 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     nodes.stop_all().await;
 }
 
+/// Clients stay with the replica that they were sent to for minutes, unless it refuses.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_gets_no_records_sends_its_consumers_away() {
+    let nodes = Nodes::start(3, &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"]).await;
+    create(&nodes, TOPIC, &[]).await;
+    isr_is(&nodes, TOPIC, &[1, 2, 3]).await;
+    let (leading, controller) = (leader(&nodes, TOPIC).unwrap(), nodes.controller().await);
+    let near = nodes.running().into_iter().find(|number| ![leading, controller].contains(number)).unwrap();
+    let mut client = Raw::connect(&nodes.server(near).address().to_string()).unwrap();
+    block(&nodes, near, &nodes.running().into_iter().filter(|number| *number != near).collect::<Vec<_>>());
+    let answer = client.call(12, &fetch_at(0, 30_000));
+    assert_eq!(ErrorCode::from(answer.responses[0].partitions[0].error_code), ErrorCode::NotLeaderOrFollower);
+    block(&nodes, near, &[]);
+    nodes.stop_all().await;
+}
+
 /// Else a power cut that takes all nodes takes records that were acknowledged.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_a_record_has_it_on_the_disk_where_that_is_asked_for() {

@@ -354,10 +354,10 @@ impl Partition {
             Reader::Claims(id) => state.replica.follower(id, None).map(|()| !any_may)?,
             Reader::Replica(by) => state.replica.follower(by.id, by.broker_epoch).map(|()| true)?,
         };
-        if leads_only {
-            state.replica.lead(ask.epoch)?
-        } else {
-            state.replica.known(ask.epoch)?
+        match (leads_only, ask.by) {
+            (true, _) => state.replica.lead(ask.epoch)?,
+            (false, Reader::Consumer) => state.replica.serve_as_follower(ask.epoch)?,
+            (false, Reader::Claims(_) | Reader::Replica(_)) => state.replica.known(ask.epoch)?,
         };
         let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
         let (start, end) = (log.start(), log.end());

@@ -376,6 +376,17 @@ impl Replica {
         self.cut_off && self.assignment.isr.iter().any(|id| *id != self.me)
     }
 
+    /// Whether a consumer may read from this replica, which does not lead (KIP-392). One that may get no more records sends it away: it would
+    /// take the silence for that of the producers.
+    pub fn serve_as_follower(&self, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, Refusal> {
+        let epoch = self.known(claimed)?;
+        match (self.cut_off, self.assignment.isr.contains(&self.me)) {
+            (false, true) => Ok(epoch),
+            (false, false) => Err(Refusal::NotLeader { leader: self.assignment.leader, epoch }),
+            (true, _) => Err(Refusal::NotLeader { leader: None, epoch }),
+        }
+    }
+
     /// Whether the caller and this replica mean the same leader epoch, whoever leads.
     pub fn known(&self, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, Refusal> {
         let current = self.assignment.leader_epoch;
