@@ -286,3 +286,19 @@ fn nobody_locks_everybody_out() {
         assert!(output.status.code() == Some(1) && stderr.contains(told), "{stderr}");
     }
 }
+
+#[test]
+fn who_has_not_logged_in_asks_little_and_on_the_quota_of_nobody() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(&folder.path().join("data"), &[]);
+    ok(&node, &["user", "create", "admin", "--password-stdin"], b"s3cret\n");
+    ok(&node, &["quota", "set", "request_percentage=0.000001", "--client-defaults"], b"");
+    node.stop();
+    let node = Node::open(&folder.path().join("data"), &["--set", "sasl.enabled.mechanisms=PLAIN"]);
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let request = ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() };
+    for _ in 0..klog::types::limits::LOGIN_MESSAGES_MAX {
+        assert_eq!(raw.call(4, &request).throttle_time_ms, 0);
+    }
+    assert!(raw.read_frame().unwrap().is_none());
+}

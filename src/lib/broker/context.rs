@@ -18,6 +18,8 @@ pub struct Context {
     pub node: Arc<Node>,
     /// Who has logged in; `ANONYMOUS` where nobody has to.
     pub user: Arc<str>,
+    /// Whether it has yet to log in. Nobody's quota pays for it then, whatever it calls itself.
+    pub is_at_door: bool,
     /// The name that the client gave itself; empty where it gave none.
     pub client_id: Arc<str>,
     /// Where the client calls from, as Kafka writes it: `/127.0.0.1`.
@@ -42,6 +44,7 @@ impl Context {
         Context {
             node,
             user: ANONYMOUS.into(),
+            is_at_door: false,
             client_id: "".into(),
             client_host: format!("/{}", from.to_canonical()).into(),
             local_addr,
@@ -51,6 +54,11 @@ impl Context {
             via: None,
             sent: None,
         }
+    }
+
+    /// Whether quotas may hold for it.
+    pub fn has_quotas(&self) -> bool {
+        self.node.quotas.in_force() && !self.is_at_door
     }
 
     /// The node that the client asked.

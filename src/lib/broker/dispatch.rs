@@ -214,7 +214,7 @@ impl Place {
     /// Adds the answer to a client, and what it costs: who is over a quota is told to pause, and has to (KIP-219).
     fn tell<R: Wire>(self, cx: &Context, mut answer: Answer<R>, out: &mut Answers) {
         let records_bytes = || answer.copied_len + answer.slices.iter().map(|slice| slice.bytes_len).sum::<usize>();
-        let settled = if cx.node.quotas.in_force() { self.settle(cx, records_bytes()) } else { 0 };
+        let settled = if cx.has_quotas() { self.settle(cx, records_bytes()) } else { 0 };
         if let Some(told) = answer.response.throttle_time_ms() {
             // A handler may have a reason of its own.
             let ms = settled.max(u32::try_from(*told).unwrap_or(0));
@@ -228,7 +228,7 @@ impl Place {
 
     /// A client that wants no answer has to pause all the same.
     fn say_nothing(self, cx: &Context, out: &mut Answers) {
-        if cx.node.quotas.in_force() {
+        if cx.has_quotas() {
             out.throttle(self.settle(cx, 0));
         }
     }
@@ -302,7 +302,7 @@ pub fn begin(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut 
 }
 
 fn begin_any(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut Turn) -> Result<Begun, Close> {
-    if !cx.node.quotas.in_force() {
+    if !cx.has_quotas() {
         return begin_free(cx, frame, out, turn);
     }
     let began = Instant::now();

@@ -83,6 +83,8 @@ pub const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;
 pub const HANDSHAKE_BYTES_MAX: usize = 1 << 10;
 /// The longest message of a client that has not logged in yet, in bytes (Kafka's default of `sasl.server.max.receive.size`).
 pub const LOGIN_BYTES_MAX: usize = 512 << 10;
+/// Messages within which a client has to log in. It takes five at most, and no quota holds until then.
+pub const LOGIN_MESSAGES_MAX: usize = 16;
 /// Messages that wait to be written to one connection between nodes.
 pub const PEER_MESSAGES_QUEUED_MAX: usize = 1_024;
 /// What waits for the thread of the metadata quorum.

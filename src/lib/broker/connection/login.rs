@@ -44,7 +44,7 @@ pub struct FirstUser {
 
 /// Lets a client log in; `None` where it does not, and the connection is to end.
 pub async fn admit(cx: Context, line: &mut Line) -> Option<Context> {
-    let visitor = Visitor { cx: Arc::new(cx), line, outbox: Outbox::default(), chosen: None };
+    let visitor = Visitor { cx: Arc::new(Context { is_at_door: true, ..cx }), line, outbox: Outbox::default(), chosen: None };
     tokio::time::timeout(LOGIN_MAX, visitor.log_in()).await.ok()?.ok()
 }
 
@@ -71,16 +71,17 @@ impl From<io::Error> for Close {
 
 impl Visitor<'_> {
     async fn log_in(mut self) -> Result<Context, Close> {
-        loop {
+        for _ in 0..limits::LOGIN_MESSAGES_MAX {
             let frame = self.receive().await?;
             let user = match self.chosen.take() {
                 Some(chosen) if chosen.bare => self.bare(chosen, &frame).await?,
                 chosen => self.request(chosen, frame).await?,
             };
             if let Some(user) = user {
-                return Ok(Context { user: user.into(), ..Context::clone(&self.cx) });
+                return Ok(Context { user: user.into(), is_at_door: false, ..Context::clone(&self.cx) });
             }
         }
+        Err(send_away(&self.cx, Unwelcome::NoLogin))
     }
 
     /// Answers one request; gives who the client is when that is known.
