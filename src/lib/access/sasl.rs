@@ -110,7 +110,11 @@ impl Login {
                 let (exchange, answer) = ServerExchange::begin(mechanism, &first, credential, nonce);
                 Ok(LoginStep::Challenge(Login::Proof(Box::new(exchange), first.user), answer))
             }
-            Login::Proof(exchange, user) => Ok(LoginStep::Proven(user, exchange.finish(text)?)),
+            // The password may have been changed or taken away since the client's first message.
+            Login::Proof(exchange, user) => match known(&user, exchange.mechanism).as_ref() == Some(&exchange.credential) {
+                true => Ok(LoginStep::Proven(user, exchange.finish(text)?)),
+                false => Err(ScramError::Password),
+            },
         }
     }
 }
@@ -139,6 +143,19 @@ mod tests {
             assert_eq!(check(message), outcome, "{message:?}");
         }
         assert_eq!(format!("{:?}", Password::new("secret")), "…");
+    }
+
+    #[test]
+    fn a_password_that_is_gone_before_the_proof_proves_nothing() {
+        let mechanism = Mechanism::Sha256;
+        let credential = |password| Credential::of_salted(mechanism, &mechanism.salted(password, b"salt", 4096), b"salt".to_vec(), 4096);
+        for (by_then, is_proven) in [(Some("old"), true), (Some("new"), false), (None, false)] {
+            let (client, first) = crate::access::ClientExchange::begin(mechanism, "alice", "old", "x");
+            let step = Login::First(mechanism).step(first.as_bytes(), "y", |_, _| Some(credential("old")));
+            let Ok(LoginStep::Challenge(login, challenge)) = step else { panic!("it is asked for its proof") };
+            let (proof, _) = client.answer(&challenge).expect("is answered");
+            assert_eq!(login.step(proof.as_bytes(), "", |_, _| by_then.map(credential)).is_ok(), is_proven, "{by_then:?}");
+        }
     }
 
     #[test]

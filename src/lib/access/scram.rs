@@ -290,8 +290,8 @@ fn user_name(written: &str) -> Option<String> {
 
 /// A server that waits for a client's proof.
 pub struct ServerExchange {
-    mechanism: Mechanism,
-    credential: Credential,
+    pub(super) mechanism: Mechanism,
+    pub(super) credential: Credential,
     nonce: String,
     header: String,
     said: String,

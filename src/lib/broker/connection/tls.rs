@@ -2,8 +2,9 @@
 //! client is by its certificate. Must never know what is said under it.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::ServerConfig;
@@ -29,7 +30,7 @@ pub struct Tls {
     settings: Settings,
     rules: SubjectRules,
     /// When key store and trust store were written, and what was made of them.
-    made: Mutex<([Option<SystemTime>; 2], Arc<ServerConfig>)>,
+    made: Mutex<(Written, Arc<ServerConfig>)>,
 }
 
 fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
@@ -92,8 +93,13 @@ impl Tls {
     }
 }
 
-fn written(settings: &Settings) -> [Option<SystemTime>; 2] {
-    [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).and_then(|file| file.modified()).ok())
+/// Of each file its inode, its length, and when the inode was changed. The time of modification is whatever somebody sets: images give all
+/// files the same.
+type Written = [Option<(u64, u64, i64, i64)>; 2];
+
+fn written(settings: &Settings) -> Written {
+    let stamp = |file: std::fs::Metadata| (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+    [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).map(stamp).ok())
 }
 
 fn server_config(settings: &Settings, own: &str) -> io::Result<Arc<ServerConfig>> {
@@ -122,6 +128,19 @@ fn server_config(settings: &Settings, own: &str) -> io::Result<Arc<ServerConfig>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_that_is_replaced_by_one_of_the_same_time_is_another() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [old, new] = ["old", "new"].map(|name| folder.path().join(name));
+        for path in [&old, &new] {
+            std::fs::File::create(path).and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("is made");
+        }
+        let settings = Settings::from([(TRUSTED.to_owned(), old.display().to_string())]);
+        let before = written(&settings);
+        std::fs::rename(&new, &old).expect("is replaced");
+        assert_ne!(written(&settings), before);
+    }
 
     #[test]
     fn sessions_are_not_resumed_where_a_certificate_says_who_a_client_is() {
