@@ -105,3 +105,14 @@ async fn a_node_that_waits_for_its_cluster_is_alive_and_not_ready() {
     asked.await.unwrap();
     joining.abort();
 }
+
+#[test]
+fn silent_callers_keep_no_probe_waiting() {
+    let node = Node::start_with(&["--http", "127.0.0.1:0"]);
+    let address = http_address(&node);
+    let silent: Vec<_> = (0..2 * klog::types::limits::MONITOR_CALLS_MAX).map(|_| TcpStream::connect(&address).unwrap()).collect();
+    assert_eq!(get(&address, "/healthz").0, 200);
+    // Their time is not over yet.
+    silent[0].set_nonblocking(true).unwrap();
+    assert_eq!(silent[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
+}

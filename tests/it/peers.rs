@@ -74,6 +74,8 @@ async fn only_who_knows_the_secret_gets_past_the_internal_listener() {
     assert_eq!(refused(node.open(3, &door(Some(2), "s")).await), Refused::Node);
     let stranger = Door { cluster: Uuid::from_random([9; 16]), ..door(Some(2), "s") };
     assert_eq!(refused(node.open(1, &stranger).await), Refused::Cluster);
+    // Silent sockets keep nobody out.
+    let _crowd: Vec<_> = (0..klog::types::limits::STRANGERS_MAX).map(|_| std::net::TcpStream::connect(&node.inside).unwrap()).collect();
     let inside = node.open(1, &door(Some(2), "s")).await.unwrap();
     assert!(!inside.call(12, &MetadataRequest::default()).await.unwrap().brokers.is_empty());
     node.server.stop().await.unwrap();

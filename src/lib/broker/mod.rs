@@ -27,6 +27,7 @@ mod quotas;
 mod replication;
 mod rights;
 mod sessions;
+mod strangers;
 mod tasks;
 mod threads;
 mod to_wire;

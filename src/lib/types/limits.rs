@@ -93,7 +93,7 @@ pub const QUORUM_ASKS_MAX: usize = 1_024;
 pub const CONTROLLER_ASKS_MAX: usize = 1_024;
 /// Commands that become one entry of the metadata log.
 pub const CONTROLLER_BATCH_MAX: usize = 256;
-/// Connections on the internal listener that have not proven yet who they are.
+/// Connections on the internal listener that have not proven yet who they are, and as many to `/metrics` and the like that are not answered yet.
 pub const STRANGERS_MAX: usize = 64;
 /// Transactions of one request that are worked on at the same time.
 pub const TRANSACTIONS_AT_ONCE_MAX: usize = 256;

@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::disk::DiskState;
 use super::dispatch::{Begun, Close, Later, Resume, SERVED};
 use super::node::Node;
+use super::strangers::{Stranger, Strangers};
 use crate::types::limits;
 
 /// How long a caller may take for its request, and for taking the answer.
@@ -117,17 +119,15 @@ impl Meter {
 
 /// Answers callers until it is dropped.
 pub async fn serve(listener: TcpListener, node: Arc<Node>) {
-    let mut calls = JoinSet::new();
+    let (mut calls, mut strangers) = (JoinSet::new(), Strangers::default());
+    let turns = Arc::new(Semaphore::new(limits::MONITOR_CALLS_MAX));
     loop {
-        while limits::MONITOR_CALLS_MAX <= calls.len() {
-            calls.join_next().await;
-        }
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
-                    let node = node.clone();
+                Ok((stream, from)) => {
+                    let call = call(stream, strangers.enter(from.ip()), turns.clone(), node.clone());
                     // Whoever does not end its call in time, or leaves, has lost nothing but the answer.
-                    calls.spawn(async move { drop(tokio::time::timeout(CALL_MAX, answer(stream, node)).await) });
+                    calls.spawn(async move { drop(tokio::time::timeout(CALL_MAX, call).await) });
                 }
                 Err(_) => tokio::time::sleep(ACCEPT_REST).await,
             },
@@ -136,14 +136,22 @@ pub async fn serve(listener: TcpListener, node: Arc<Node>) {
     }
 }
 
-/// One request, one answer.
-async fn answer(mut stream: TcpStream, node: Arc<Node>) -> std::io::Result<()> {
+/// One request, one answer. Who has not asked yet takes nobody's turn.
+async fn call(mut stream: TcpStream, stranger: Stranger, turns: Arc<Semaphore>, node: Arc<Node>) -> Option<()> {
     let mut head = Vec::new();
-    while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-        if limits::MONITOR_REQUEST_BYTES_MAX <= head.len() || stream.read_buf(&mut head).await? == 0 {
-            return Ok(());
+    let asked = async {
+        while !head.windows(4).any(|end| end == b"\r\n\r\n") {
+            if limits::MONITOR_REQUEST_BYTES_MAX <= head.len() || stream.read_buf(&mut head).await.ok()? == 0 {
+                return None;
+            }
         }
-    }
+        turns.acquire().await.ok()
+    };
+    let _turn = stranger.during(asked).await?;
+    answer(stream, &head, node).await.ok()
+}
+
+async fn answer(mut stream: TcpStream, head: &[u8], node: Arc<Node>) -> std::io::Result<()> {
     let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let mut words = line.split(|byte| *byte == b' ');
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::client::peer::{Lane, admit};
-use crate::types::limits;
 
 use super::super::connection::{self, Caller};
 use super::super::node::Node;
+use super::super::strangers::Strangers;
 use super::Calling;
 
 /// How long a stranger may take to prove who it is.
@@ -22,21 +21,17 @@ const ACCEPT_REST: Duration = Duration::from_millis(50);
 
 /// Lets nodes in until it is dropped; their connections end with it.
 pub async fn listen(listener: TcpListener, node: Arc<Node>) {
-    let strangers = Arc::new(Semaphore::new(limits::STRANGERS_MAX));
+    let mut strangers = Strangers::default();
     let mut serving = JoinSet::new();
     loop {
         while serving.try_join_next().is_some() {}
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, from)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_REST).await;
             continue;
         };
-        // Those of the cluster come back; a crowd of strangers must not cost more than its connections.
-        let Ok(permit) = strangers.clone().try_acquire_owned() else { continue };
-        let node = node.clone();
+        let (stranger, node) = (strangers.enter(from.ip()), node.clone());
         serving.spawn(async move {
-            let caller = meet(&node, stream).await;
-            drop(permit);
-            let Some((stream, caller, back)) = caller else { return };
+            let Some((stream, caller, back)) = stranger.during(meet(&node, stream)).await else { return };
             let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), caller);
             match back {
                 Some(by) => node.peers.while_called(by, serving).await,

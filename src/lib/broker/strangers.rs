@@ -1,0 +1,59 @@
+//! Callers that have not said yet who they are or what they want. Owns who has to go where there are too many; must never know a socket.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+
+use tokio::sync::oneshot;
+
+use crate::types::limits::STRANGERS_MAX;
+
+/// Those of one listener, the oldest first.
+#[derive(Default)]
+pub struct Strangers(VecDeque<(IpAddr, oneshot::Sender<()>)>);
+
+/// A caller is a stranger for as long as this is kept.
+pub struct Stranger(oneshot::Receiver<()>);
+
+impl Strangers {
+    /// Makes room for one more. The oldest of the address that has the most goes for it: silent sockets must not keep out who would speak.
+    pub fn enter(&mut self, from: IpAddr) -> Stranger {
+        self.0.retain(|(_, place)| !place.is_closed());
+        if STRANGERS_MAX <= self.0.len() {
+            let count_of = |address| self.0.iter().filter(|(other, _)| *other == address).count();
+            let oldest = self.0.iter().enumerate().rev().max_by_key(|(_, (address, _))| count_of(*address));
+            self.0.remove(oldest.map_or(0, |(i, _)| i));
+        }
+        let (place, lost) = oneshot::channel();
+        self.0.push_back((from, place));
+        Stranger(lost)
+    }
+}
+
+impl Stranger {
+    /// What comes of that, unless the caller has to go before.
+    pub async fn during<T>(self, work: impl Future<Output = Option<T>>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            _ = self.0 => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowd_pushes_out_its_own_oldest() {
+        let mut strangers = Strangers::default();
+        let mut enter = |host| strangers.enter(IpAddr::from([127, 0, 0, host]));
+        let mut all = vec![enter(1)];
+        // Who is known by now takes no room.
+        drop(enter(2));
+        all.extend((0..=STRANGERS_MAX).map(|_| enter(2)));
+        let has_to_go = |stranger: &mut Stranger| stranger.0.try_recv() == Err(oneshot::error::TryRecvError::Closed);
+        let gone: Vec<usize> = all.iter_mut().enumerate().filter_map(|(i, stranger)| has_to_go(stranger).then_some(i)).collect();
+        assert_eq!(gone, [1, 2]);
+    }
+}
