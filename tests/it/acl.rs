@@ -3,12 +3,14 @@
 
 use std::process::Output;
 
+use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
+use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::error::ErrorCode;
 use tempfile::TempDir;
 
-use crate::support::{LONG, Node};
+use crate::support::{LONG, Node, until};
 use crate::trio::Nodes;
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -161,4 +163,22 @@ fn who_may_make_a_topic_and_not_see_it_is_told_so() {
     let output = node.klog("bob", &["topic", "create", "t", "-X", "default.api.timeout.ms=3000"], "");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && stderr.contains("TOPIC_AUTHORIZATION_FAILED"), "{stderr}");
+}
+
+#[test]
+fn a_group_is_described_to_who_may_not_see_a_topic_that_it_only_waits_for() {
+    let node = Node::start_with(&["--set", AUTHORIZER, "--set", "allow.everyone.if.no.acl.found=true"]);
+    let mut raw = crate::raw::Raw::connect(node.address()).unwrap();
+    let join = ConsumerGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_names: Some(vec!["later".into()]),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    raw.call(3, &FindCoordinatorRequest { key: "g".into(), ..Default::default() });
+    until("it is a member", LONG, || (raw.call(1, &join).error_code == 0).then_some(()));
+    crate::cli_records::ok(&node, &["acl", "add", "all", "--user", "*", "-t", "later", "--deny"], b"");
+    crate::cli_records::ok(&node, &["group", "describe", "g"], b"");
 }

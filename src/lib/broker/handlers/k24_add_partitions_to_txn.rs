@@ -60,7 +60,7 @@ fn denied(cx: &Context, transaction: &RequestTransaction) -> Option<Vec<ErrorCod
     let code = |topic: &RequestTopic| of_id.and_then(|()| of_topic(&topic.name)).err();
     let codes: Vec<(Option<ErrorCode>, usize)> = transaction.topics.iter().map(|topic| (code(topic), topic.partitions.len())).collect();
     let each = || codes.iter().flat_map(|(code, count)| std::iter::repeat_n(code.unwrap_or(ErrorCode::OperationNotAttempted), *count));
-    codes.iter().any(|(code, _)| code.is_some()).then(|| each().collect())
+    (of_id.is_err() || codes.iter().any(|(code, _)| code.is_some())).then(|| each().collect())
 }
 
 /// Some at a time: the records of one are written while those of others are on their way.

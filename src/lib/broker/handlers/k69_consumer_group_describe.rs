@@ -69,12 +69,11 @@ pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeR
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
 }
 
-/// Whether the client may know of every topic that the group reads.
+/// Whether the client may know of every topic that the group reads. As in Kafka, those that members only subscribe to do not count.
 fn sees_topics(cx: &Context, described: &DescribedConsumers) -> bool {
     let read = |member: &DescribedConsumer| {
-        let topics = member.assigned.iter().chain(&member.target).map(|(_, name, _)| name.as_str());
-        let mut all = topics.chain(member.says.topics.iter().map(String::as_str));
-        all.all(|topic| cx.may(AclOperation::Describe, On::Topic(topic)).is_ok())
+        let mut topics = member.assigned.iter().chain(&member.target).map(|(_, name, _)| name.as_str());
+        topics.all(|topic| cx.may(AclOperation::Describe, On::Topic(topic)).is_ok())
     };
     described.members.iter().all(read)
 }
