@@ -9,3 +9,4 @@ pub mod jsonl;
 pub mod offsets;
 pub mod row;
 pub mod time;
+pub mod yaml;

@@ -69,6 +69,11 @@ pub enum ConfigError {
     },
 }
 
+/// What follows the key may be a password.
+fn no_setting(text: &str) -> ConfigError {
+    ConfigError::NoSetting { text: text.split_once([':', ' ']).map_or_else(|| text.to_owned(), |(key, _)| format!("{key}…")) }
+}
+
 fn scope_name(scope: Scope) -> &'static str {
     match scope {
         Scope::Topic => "topic",
@@ -106,7 +111,7 @@ pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
 
 /// Reads `key=value` for a node, as `--set` gives it, and adds it to the settings.
 pub fn set(settings: &mut Settings, text: &str) -> Result<(), ConfigError> {
-    let (name, value) = text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
+    let (name, value) = text.split_once('=').ok_or_else(|| no_setting(text))?;
     let (name, value) = (name.trim(), value.trim());
     check(Scope::Broker, name, value)?;
     settings.insert(name.to_owned(), value.to_owned());
@@ -187,6 +192,7 @@ mod tests {
         set(&mut settings, "num.partitions=6").expect("a good setting");
         assert_eq!(settings["num.partitions"], "6");
         assert!(matches!(set(&mut settings, "num.partitions"), Err(ConfigError::NoSetting { .. })));
+        assert!(set(&mut settings, "ssl.key.password:s3cret").is_err_and(|error| !error.to_string().contains("s3cret")));
         assert!(matches!(set(&mut settings, "num.partitions=0"), Err(ConfigError::NotAllowed { .. })));
         assert!(matches!(set(&mut settings, "retention.ms=5"), Err(ConfigError::Unknown { .. })));
     }

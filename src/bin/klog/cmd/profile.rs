@@ -19,7 +19,8 @@ pub fn list(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "profiles", &["profile", "brokers", "properties", "current"]);
     for (name, profile) in &file.profiles {
         let current = file.current.as_ref() == Some(name);
-        let is_secret = |key: &str| PROPERTIES.iter().any(|property| property.key == key && property.is_secret());
+        // One that is not known may be a password's, mistyped.
+        let is_secret = |key: &str| PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret());
         let shown = |(key, value): (&String, &String)| (key.clone(), if is_secret(key) { "…".to_owned() } else { value.clone() });
         let shown: BTreeMap<String, String> = profile.properties.iter().map(shown).collect();
         let properties: Vec<String> = shown.iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
+use crate::text::yaml;
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
@@ -16,7 +17,7 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         return Ok(());
     }
     let settings = serde_yaml::Deserializer::from_str(&text);
-    Settings { take }.deserialize(settings).map_err(|error| Failure::usage(format!("{}: {error}", path.display())).into())
+    Settings { take }.deserialize(settings).map_err(|error| Failure::usage(format!("{}: {}", path.display(), yaml::problem(&error))).into())
 }
 
 struct Settings<'a> {
@@ -139,6 +140,7 @@ mod tests {
             ("a: 1\nb:\n", "b has no value"),
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of settings"),
+            ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
             assert!(error.contains(words), "{text:?}: {error}");
