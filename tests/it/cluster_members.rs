@@ -319,6 +319,8 @@ fn what_cannot_end_well_is_refused_at_once() {
     place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
     place.cluster("kill 4").good();
     place.ended("decommission 4 --dry-run").bad(1, &["node 4, which has its records, is killed", "klog cluster start 4"]);
+    let address = place.status()["nodes"][3]["address"].as_str().unwrap().to_owned();
+    place.ended(&format!("add --port {}", address.rsplit(':').next().unwrap())).bad(1, &["is taken by node 4"]);
     place.cluster("kill 2 3").good();
     place.ended("add").bad(1, &["majority", "klog cluster start 2 3"]);
 }

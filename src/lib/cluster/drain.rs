@@ -114,6 +114,13 @@ impl Cluster {
     /// Adds a node, which follows the metadata, and returns when it takes records. It votes where [`Voting`] says so. Where this
     /// fails, or is dropped, [`Cluster::forget`] has the others forget the node.
     pub async fn add(&mut self, id: BrokerId, port: Option<u16>, program: &Path) -> Result<(), ClusterError> {
+        // Nobody listens there while that node is down, and it would not come up again.
+        if let Some(port) = port.filter(|port| *port != 0)
+            && let Some(other) = self.state.nodes.iter().find(|node| [node.port, node.internal_port].contains(&port))
+        {
+            let holder = Some(format!("node {}", other.id()));
+            return Err(ClusterError::PortTaken { port, what: format!("for clients of node {id}"), holder });
+        }
         let mut undo = Undo::new(&self.home, Before::Was(Box::new(self.state.clone())));
         let folder = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();
         let mut node = NodeState::new(id, folder.join(format!("node-{id}")), log_of(&self.home, id));

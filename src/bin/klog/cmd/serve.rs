@@ -227,6 +227,12 @@ fn peers(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
             return Err(format!("'{peer}' is not ID@HOST:PORT"));
         };
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        if port == 0 && value.contains(',') {
+            return Err(format!("'{peer}' has port 0, at which the others cannot reach it"));
+        }
+        if peers.iter().any(|(other, known)| *other != id && *known == address) {
+            return Err(format!("two nodes have the address {address}"));
+        }
         if peers.insert(id, address).is_some() {
             return Err(format!("node {id} stands twice in '{value}'"));
         }
@@ -283,9 +289,12 @@ fn listening(value: &str) -> Result<String, String> {
 }
 
 fn advertised(address: &str) -> Option<Advertised> {
+    /// RFC 1035.
+    const HOST_BYTES_MAX: usize = 253;
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    Some(Advertised { host: (!host.is_empty()).then(|| host.to_owned())?, port: port.parse().ok()? })
+    let is_host = (1..=HOST_BYTES_MAX).contains(&host.len()) && !host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
+    Some(Advertised { host: is_host.then(|| host.to_owned())?, port: port.parse().ok()? })
 }
 
 fn not_started(error: StartError) -> anyhow::Error {
@@ -381,6 +390,9 @@ mod tests {
             ("-1@h:1", "not ID@HOST:PORT"),
             ("h:1", "not ID@HOST:PORT"),
             ("1@h", "not ID@HOST:PORT"),
+            ("1@http://h:1", "not ID@HOST:PORT"),
+            ("1@h:1,2@h:2,3@h:0", "has port 0"),
+            ("1@h:1,2@h:2,3@h:2", "two nodes have the address h:2"),
         ] {
             assert!(peers(text).expect_err(text).contains(words), "{text}");
         }
