@@ -81,15 +81,15 @@ pub(super) fn register(
     Ok(epoch)
 }
 
-/// What becomes of a partition of which a node has lost committed records; nothing where it has a leader that does not count on that node.
+/// What becomes of a partition of which a node has lost committed records. That it has a leader changes nothing: the same accident may have
+/// met that one, which is not known to be dead yet.
 fn emptied(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
-    let counts = partition.isr.contains(&id) || partition.elr.contains(&id) || partition.leader.is_none();
-    (counts && partition.replicas.contains(&id)).then(|| Next::of(partition).forgetting(id))
+    partition.replicas.contains(&id).then(|| Next::of(partition).forgetting(id))
 }
 
-/// A change of a partition of which a node holds nothing; none where it has a leader, or where that is all that was committed.
+/// A change of a partition of which a node holds nothing; none where that is all that was committed.
 fn unsure(partition: &Partition, id: BrokerId) -> Option<Next<'_>> {
-    let is_unsure = partition.leader.is_none() && !partition.isr.contains(&id) && !partition.elr.contains(&id);
+    let is_unsure = !partition.isr.contains(&id) && !partition.elr.contains(&id);
     (is_unsure && partition.replicas.contains(&id)).then(|| Next::of(partition))
 }
 

@@ -239,7 +239,7 @@ impl<'a> Next<'a> {
         self.settle_elr(rules);
         self.settle_leader(electorate, rules);
         let Next { now, mut to, .. } = self;
-        to.emptied.retain(|id| to.leader.is_none() && to.replicas.contains(id));
+        to.emptied.retain(|id| !to.isr.contains(id) && to.replicas.contains(id));
         to.left = now.isr.iter().chain(&now.left).copied().filter(|id| !to.isr.contains(id) && to.replicas.contains(id)).collect();
         // What a replica that leaves says of its log must not count for the one that it may begin anew (Kafka's `PartitionChangeBuilder`).
         if to.leader != now.leader || !now.replicas.iter().all(|id| to.replicas.contains(id)) {
@@ -323,6 +323,7 @@ impl<'a> Next<'a> {
             to.isr = vec![leader];
             to.elr.clear();
             to.last_known_elr.clear();
+            to.emptied.clear();
             to.recovering = true;
         }
     }

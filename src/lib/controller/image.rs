@@ -61,7 +61,8 @@ pub struct Partition {
     pub last_known_elr: Vec<BrokerId>,
     /// Those that were in the ISR and are not, the last to go first.
     pub left: Vec<BrokerId>,
-    /// Those that have lost committed records since it had a leader last: an unclean election takes them last.
+    /// Those that have lost committed records since they were in sync, and since a leader was last taken from outside of the ISR: an
+    /// unclean election takes them last.
     pub emptied: Vec<BrokerId>,
     /// Those of the replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,

@@ -110,7 +110,9 @@ async fn give_up_waiting(node: Arc<Node>, life: BrokerLife, registration: Regist
         let image = node.image();
         let Some(broker) = image.broker(life.broker).filter(|broker| broker.epoch == life.epoch) else { return };
         waits.retain(|(topic, index), wait| {
-            let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index)).filter(|now| now.leader.is_none());
+            let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
+            // A leader with which this node is not in sync yet may have died in the same power cut.
+            let now = now.filter(|now| now.leader.is_none() || now.emptied.contains(&life.broker));
             let looks = |heir| wait.filter(|(before, _)| *before == heir).map_or(0, |(_, looks)| looks + 1);
             *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::heir).map(|heir| (heir, looks(heir)));
             now.is_some()
