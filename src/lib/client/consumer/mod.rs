@@ -11,6 +11,7 @@ mod reading;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -159,15 +160,30 @@ impl Consumer {
 
     /// Reads exactly these partitions from now on. Fails where one does not exist.
     pub async fn assign(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
-        self.check(partitions).await?;
+        self.check(partitions.iter().map(|(tp, _)| tp)).await?;
         self.board.state().replace(&partitions.iter().cloned().collect());
+        self.board.changed.notify_one();
+        Ok(())
+    }
+
+    /// The same for ranges of offsets, also in partitions that were paused. Nothing is asked for from a range's end on: a fetch at the log's end
+    /// waits, and all of that broker with it. Records from there on may still come, with those before.
+    pub async fn assign_ranges(&mut self, ranges: &BTreeMap<TopicPartition, Range<Offset>>) -> Result<(), ClientError> {
+        self.check(ranges.keys()).await?;
+        // Under one lock: the reader could else be at an end before it knows of it.
+        let mut state = self.board.state();
+        state.replace(&ranges.iter().map(|(tp, range)| (tp.clone(), Position::At(range.start))).collect());
+        for (reading, range) in state.partitions.values_mut().zip(ranges.values()) {
+            (reading.up_to, reading.paused) = (Some(range.end), false);
+        }
+        drop(state);
         self.board.changed.notify_one();
         Ok(())
     }
 
     /// Reads these partitions, too; those that are read already go on where they are. Fails where one does not exist.
     pub async fn assign_more(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
-        self.check(partitions).await?;
+        self.check(partitions.iter().map(|(tp, _)| tp)).await?;
         let mut state = self.board.state();
         for (tp, position) in partitions {
             if !state.partitions.contains_key(tp) {
@@ -180,11 +196,11 @@ impl Consumer {
     }
 
     /// Whether they exist and may be chosen by hand.
-    async fn check(&self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
+    async fn check(&self, partitions: impl Iterator<Item = &TopicPartition>) -> Result<(), ClientError> {
         if self.group.is_some() {
             return Err(ClientError::Usage("a member of a group reads what the group gives it"));
         }
-        for (tp, _) in partitions {
+        for tp in partitions {
             let topic = self.client.topic(&tp.topic, false).await?;
             if topic.partition(tp.partition).is_none() {
                 return Err(ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() });
@@ -271,14 +287,6 @@ impl Consumer {
     pub fn pause(&mut self, tp: &TopicPartition) {
         if let Some(reading) = self.board.state().partitions.get_mut(tp) {
             reading.paused = true;
-        }
-    }
-
-    /// Asks for nothing of a partition from `end` on, until it is assigned again: a fetch at the log's end waits, and all of that broker with it.
-    /// Records from there on may still come, with those before.
-    pub fn read_up_to(&mut self, tp: &TopicPartition, end: Offset) {
-        if let Some(reading) = self.board.state().partitions.get_mut(tp) {
-            reading.up_to = Some(end);
         }
     }
 

@@ -2,10 +2,10 @@
 //! may still have one of the last N: markers, gaps that compaction left and conditions make windows thinner than they are long.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
-use klog::client::{ClientError, Event, Isolation, Position};
+use klog::client::{ClientError, Event, Isolation};
 use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
 
 use super::handed::Until;
@@ -52,10 +52,10 @@ impl Windows {
         Ok(Windows { count, partitions: tps.iter().filter_map(window).collect() })
     }
 
-    /// Chooses the next windows. Gives where to begin in each partition that has to be read further back.
-    fn next(&mut self) -> Vec<(TopicPartition, Position)> {
+    /// Chooses the next windows. Gives what to read in each partition that has to be read further back.
+    fn next(&mut self) -> BTreeMap<TopicPartition, Range<Offset>> {
         let oldest = self.oldest_kept();
-        let mut asked = Vec::new();
+        let mut asked = BTreeMap::new();
         for (tp, window) in &mut self.partitions {
             if self.count <= window.last.len() || window.start <= window.log_start {
                 continue;
@@ -67,7 +67,7 @@ impl Windows {
             let wanted = self.count.max(usize::try_from((window.end - window.start).get()).unwrap_or(usize::MAX));
             let before = (window.start - window.log_start).get().min(i64::try_from(wanted).unwrap_or(i64::MAX));
             window.from = window.start + RecordCount::new(-before);
-            asked.push((tp.clone(), Position::At(window.from)));
+            asked.insert(tp.clone(), window.from..window.start);
         }
         asked
     }
@@ -118,10 +118,8 @@ impl Reading<'_> {
             if asked.is_empty() {
                 break;
             }
-            let mut open: BTreeMap<TopicPartition, Offset> =
-                asked.iter().filter_map(|(tp, _)| Some((tp.clone(), windows.partitions.get(tp)?.start))).collect();
-            self.assign(&asked).await?;
-            open.iter().for_each(|(tp, end)| self.consumer.read_up_to(tp, *end));
+            self.consumer.assign_ranges(&asked).await?;
+            let mut open: BTreeMap<TopicPartition, Offset> = asked.into_iter().map(|(tp, window)| (tp, window.end)).collect();
             let mut last_news = Instant::now();
             while !open.is_empty() {
                 let event = tokio::select! {
