@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -12,6 +12,8 @@ use crate::wire::records::{BatchHeader, BatchView, Compression, Record, RecordEr
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 1 << 20;
+/// Where the length of a batch is. It counts the bytes behind it.
+const LENGTH_AT: Range<usize> = 8..12;
 /// Where the magic byte of a batch is.
 const MAGIC_AT: usize = 16;
 const MAGIC: u8 = 2;
@@ -188,10 +190,13 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
 }
 
 /// Where the log goes on behind the damage at `position`. A record's value may hold whole batches. The length in the damaged batch's header does
-/// not tell them from the log by itself, for no checksum is over it: it has to lead to the header of a later one, or the batch's records have to lead to
-/// them.
+/// not tell them from the log by itself, for no checksum is over it: the checksum has to be right up to there, or it has to lead to the header of a
+/// later batch, or the batch's records have to lead to them.
 fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
+    if let Some(end) = proven_end(bytes, position, first)? {
+        return first_batch_from(bytes, end, last_offset);
+    }
     let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?) else { return Ok(Some(first)) };
     let said_end = position + damaged.total_len() as u64;
     let follows = |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
@@ -217,6 +222,31 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
         found = first_batch_from(bytes, place + next.total_len() as u64, last_offset)?;
     }
     Ok(found)
+}
+
+/// Where the batch at `position` ends, if that is behind `inner` and its checksum is right: the damage is then in its offset, in its magic byte, or
+/// in one bit of its length.
+fn proven_end(bytes: &mut Bytes, position: u64, inner: u64) -> io::Result<Option<u64>> {
+    let Some(said) = bytes.at(position + LENGTH_AT.start as u64, LENGTH_AT.len())?.first_chunk().copied() else { return Ok(None) };
+    let said = u32::from_be_bytes(said);
+    for length in std::iter::once(said).chain((0..u32::BITS).map(|bit| said ^ (1 << bit))) {
+        let end = position + LENGTH_AT.end as u64 + u64::from(length);
+        if end <= inner + HEADER_BYTES as u64 || bytes.file_len < end {
+            continue;
+        }
+        // Most of these lengths lead amid records, and some are long: that is seen without reading all up to there.
+        let behind = bytes.at(end, HEADER_BYTES)?;
+        if BatchHeader::read(behind).is_err() && behind.iter().any(|byte| *byte != 0) {
+            continue;
+        }
+        let mut mended = bytes.at(position, usize::try_from(end - position).map_err(io::Error::other)?)?.to_vec();
+        mended[LENGTH_AT].copy_from_slice(&length.to_be_bytes());
+        mended[MAGIC_AT] = MAGIC;
+        if BatchView::first(&mended).is_ok_and(|view| view.check_crc().is_ok()) {
+            return Ok(Some(end));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether a header at `end` may follow the `damaged` batch, and not the one at `first`: only one of both can be the log's. Zeros or the end of
@@ -394,6 +424,19 @@ mod tests {
             let mut next = c.clone();
             next[HEADER_BYTES] ^= 1;
             check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
+        }
+    }
+
+    #[test]
+    fn nor_is_it_whichever_bit_of_the_length_or_the_magic_byte_is_wrong() {
+        let (a, c) = (batch(0, "a"), batch(2, "c"));
+        let outer = batch(1, [batch(5000, "inner"), batch(5001, "inner")].concat());
+        for (at, bit) in LENGTH_AT.chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+            let mut damaged = outer.clone();
+            damaged[at] ^= 1 << bit;
+            check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+            check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
+            check(&[&a, &damaged, &[0; 500]], &["batch 0", &format!("damage {} at end", outer.len() + 500)]);
         }
     }
 
