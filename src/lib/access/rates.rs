@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
+use sha2::{Digest, Sha256};
+
 use crate::types::Tick;
 
 use super::quota::{Named, Quota, QuotaEntity, QuotaKey};
@@ -13,6 +15,8 @@ pub type Quotas = BTreeMap<QuotaEntity, BTreeMap<QuotaKey, Quota>>;
 
 /// Accounts that are not looked through for old ones.
 const ACCOUNTS_MIN: usize = 64;
+/// Of longer names an account has a digest.
+const NAME_BYTES_MAX: usize = 64;
 
 /// A client, as quotas tell clients apart.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +40,12 @@ pub struct Windows {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Account {
     key: QuotaKey,
-    names: [Option<String>; 2],
+    names: [Option<Vec<u8>>; 2],
+}
+
+/// What stands for a name in an [`Account`]. A client may give itself another one of 32 KiB with every request.
+fn short(name: &str) -> Vec<u8> {
+    if name.len() <= NAME_BYTES_MAX { name.into() } else { Sha256::digest(name).to_vec() }
 }
 
 /// What clients have used lately.
@@ -47,12 +56,14 @@ pub struct Ledger {
     used: BTreeMap<Account, Used>,
     /// So many accounts are there when old ones are looked for.
     swept_at: usize,
+    /// When they were last looked for.
+    swept: Tick,
 }
 
 impl Ledger {
     /// One in which nobody has a quota.
     pub fn new(windows: Windows) -> Ledger {
-        Ledger { quotas: Quotas::new(), windows, used: BTreeMap::new(), swept_at: ACCOUNTS_MIN }
+        Ledger { quotas: Quotas::new(), windows, used: BTreeMap::new(), swept_at: ACCOUNTS_MIN, swept: Tick::from_ms(0) }
     }
 
     /// Other quotas from now on; what was used stays used.
@@ -77,7 +88,7 @@ impl Ledger {
         candidates.into_iter().find_map(|(user, client)| {
             let entity = QuotaEntity { user: user.clone(), client_id: client.clone(), ip: None };
             let quota = self.quotas.get(&entity)?.get(&key)?;
-            let names = [user.as_ref().map(|_| who.user.to_owned()), client.as_ref().map(|_| who.client_id.to_owned())];
+            let names = [user.as_ref().map(|_| short(who.user)), client.as_ref().map(|_| short(who.client_id))];
             Some((Account { key, names }, *quota))
         })
     }
@@ -102,7 +113,7 @@ impl Ledger {
         let entity = |ip| QuotaEntity { ip: Some(ip), ..QuotaEntity::default() };
         let own = self.quotas.get(&entity(Named::Name(address.clone()))).or_else(|| self.quotas.get(&entity(Named::Default)));
         let Some(quota) = own.and_then(|limits| limits.get(&QuotaKey::ConnectionCreationRate)).copied() else { return 0 };
-        let account = Account { key: QuotaKey::ConnectionCreationRate, names: [Some(address), None] };
+        let account = Account { key: QuotaKey::ConnectionCreationRate, names: [Some(short(&address)), None] };
         let pause = self.spend_of(now, account.clone(), quota.get(), 1.0);
         if 0 < pause {
             self.spend_of(now, account, quota.get(), -1.0);
@@ -165,10 +176,11 @@ impl Ledger {
         (due_ms - now.ms_since(*oldest).max(span) as f64).round().max(0.0) as u64
     }
 
-    /// An account; those of clients that were not here for all windows go when there are many.
+    /// An account; those of clients that were not here for all windows go when there are many, and whenever so much time has passed.
     fn account(&mut self, now: Tick, account: Account) -> &mut Used {
-        if self.swept_at <= self.used.len() {
-            let windows = self.windows;
+        let windows = self.windows;
+        if self.swept_at <= self.used.len() || windows.count * windows.ms <= now.ms_since(self.swept) {
+            self.swept = now;
             self.used.retain(|_, used| {
                 used.forget(now, windows);
                 !used.samples.is_empty() || used.store.as_ref().is_some_and(|store| now.ms_since(store.at) < store.full_after_ms)
@@ -325,5 +337,17 @@ mod tests {
             ledger.spend(at(ms), WRITE, Who { user: "", client_id: &client_id }, 1.0);
         }
         assert!(ledger.used.len() <= 300, "{} of 10000 are kept", ledger.used.len());
+    }
+
+    #[test]
+    fn a_flood_of_long_names_takes_little_room_and_not_for_long() {
+        let mut ledger = ledger(&["client-id:* producer_byte_rate=1000"]);
+        for number in 0..200 {
+            let client_id = format!("{number:30000}");
+            assert_eq!(ledger.spend(at(0), WRITE, Who { user: "", client_id: &client_id }, 10_500.0), 500, "each has its own quota");
+        }
+        assert!(ledger.used.keys().flat_map(|account| &account.names).flatten().all(|name| name.len() <= NAME_BYTES_MAX));
+        ledger.spend(at(11_000), WRITE, ALICE, 1.0);
+        assert_eq!(ledger.used.len(), 1);
     }
 }
