@@ -101,6 +101,16 @@ impl Cluster {
         self.topics.get(&tp.topic)?.partition(tp.partition)
     }
 
+    /// The id of a topic; `None` where it is not known, or brokers have no ids (before Kafka 2.8).
+    pub fn topic_id(&self, topic: &TopicName) -> Option<TopicId> {
+        self.topics.get(topic)?.id
+    }
+
+    /// Whether a topic is known to be another than the one that had its name and the id `then`.
+    pub fn is_remade(&self, topic: &TopicName, then: Option<TopicId>) -> bool {
+        then.zip(self.topic_id(topic)).is_some_and(|(then, now)| then != now)
+    }
+
     /// What is known of a partition's leader, unless an older epoch than what we already have says so.
     pub(crate) fn learn_leader(&mut self, tp: &TopicPartition, leader: BrokerId, epoch: LeaderEpoch) -> bool {
         let known = self.topics.get_mut(&tp.topic).and_then(|topic| topic.partition_mut(tp.partition));

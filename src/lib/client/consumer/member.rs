@@ -313,7 +313,7 @@ impl Member {
         let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
         for tp in &self.owned {
             // A topic that is gone has nothing that others could wait for.
-            let Some(id) = cluster.topics.get(&tp.topic).and_then(|topic| topic.id) else { continue };
+            let Some(id) = cluster.topic_id(&tp.topic) else { continue };
             topics.entry(id).or_default().push(tp.partition.get());
         }
         topics.into_iter().map(|(topic_id, partitions)| RequestTopicPartition { topic_id, partitions }).collect()

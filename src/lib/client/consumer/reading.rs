@@ -305,7 +305,7 @@ impl State {
         let id_of = |tp: &TopicPartition| {
             let Lives([last, before]) = self.partitions.get(tp).map(|reading| reading.lives).unwrap_or_default();
             let is_untold = self.events.iter().any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
-            if is_untold { before } else { last.or_else(|| cluster.topics.get(&tp.topic)?.id) }
+            if is_untold { before } else { last.or_else(|| cluster.topic_id(&tp.topic)) }
         };
         tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect()
     }

@@ -402,7 +402,7 @@ impl Sender {
         let mut all_ids = true;
         for (slot, (tp, batch)) in (0..).zip(&batches) {
             let topic = topics.entry(&tp.topic).or_insert_with(|| {
-                let topic_id = cluster.topics.get(&tp.topic).and_then(|topic| topic.id).unwrap_or(Uuid::ZERO);
+                let topic_id = cluster.topic_id(&tp.topic).unwrap_or(Uuid::ZERO);
                 RequestTopicData { name: tp.topic.as_str().to_owned(), topic_id, partition_data: Vec::new() }
             });
             all_ids &= topic.topic_id != Uuid::ZERO;

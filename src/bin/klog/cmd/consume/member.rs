@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Cluster, CommittedOffset, Isolation, OffsetSpec, Position, Topics};
-use klog::types::{Offset, TopicId, TopicName, TopicPartition};
+use klog::client::{ClientError, CommittedOffset, Isolation, OffsetSpec, Position, Topics};
+use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::ends::Plan;
@@ -14,11 +14,6 @@ use crate::exit::{self, Failure};
 
 /// How long a member that ends waits until its group takes commits again.
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
-
-/// Whether the topic of a partition is known to be another than that of this id.
-fn is_remade(cluster: &Cluster, tp: &TopicPartition, id: Option<TopicId>) -> bool {
-    id.zip(cluster.topics.get(&tp.topic).and_then(|topic| topic.id)).is_some_and(|(then, now)| then != now)
-}
 
 impl Reading<'_> {
     pub(super) async fn subscribe(&mut self, options: &Options, topics: &[TopicName]) -> anyhow::Result<()> {
@@ -40,7 +35,7 @@ impl Reading<'_> {
         let mut tps = Vec::new();
         for tp in partitions {
             // The end that was pinned in one topic means nothing in the next of its name.
-            if self.unfinished.remove(tp).is_some_and(|id| is_remade(&self.consumer.client().cluster(), tp, id)) {
+            if self.unfinished.remove(tp).is_some_and(|id| self.consumer.client().cluster().is_remade(&tp.topic, id)) {
                 self.consumer.pause(tp);
                 self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
             } else {
@@ -129,7 +124,7 @@ impl Reading<'_> {
         for (topic, (tp, id)) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
-            } else if is_remade(&cluster, &tp, id) {
+            } else if cluster.is_remade(&topic, id) {
                 self.fail(&tp, ClientError::Remade { tp: tp.clone() }, plan)?;
             }
         }

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together};
-use klog::types::{Offset, TopicId, TopicName, TopicPartition};
+use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::flags::{number, patterns, text, texts};
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{Pumped, Relay, Route, id_of, target_remade};
+use super::relay::{Pumped, Relay, Route, target_remade};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{Report, count_of, size_of};
@@ -260,9 +260,8 @@ impl Mirror {
     fn noted(&self, tps: &[TopicPartition], target: &mut Ends) -> anyhow::Result<Settled> {
         let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
         let mut noted: Settled = committed.into_iter().map(|(tp, at)| (tp, (at.offset, Trail::decode(&at.metadata)))).collect();
-        let is_same =
-            |then: Option<TopicId>, side, tp: &TopicPartition| then.zip(id_of(side, &tp.topic)).is_none_or(|(then, now)| then == now);
-        noted.retain(|tp, (_, trail)| is_same(trail.topic, &self.from, tp) && is_same(trail.target, &self.to, tp));
+        let (from, to) = (self.from.client.cluster(), self.to.client.cluster());
+        noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic) && !to.is_remade(&tp.topic, trail.target));
         // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
         noted.retain(|tp, (_, trail)| target.of(tp).is_none_or(|(_, end)| trail.end_min() <= end));
         match target.failed.drain(..).find(|(tp, _)| noted.get(tp).is_some_and(|(_, trail)| trail.target.is_none())) {

@@ -135,7 +135,7 @@ impl<'a> Relay<'a> {
             self.writers.insert(topic.clone(), (self.to.wait(self.producer.topic(&route.to))?, route.clone()));
             // One that has grown is read already, and its positions are true of the target that it had.
             if self.ends.keys().all(|tp| tp.topic != *topic) {
-                self.targets.insert(topic.clone(), id_of(self.to, &route.to));
+                self.targets.insert(topic.clone(), self.to.client.cluster().topic_id(&route.to));
             }
         }
         self.retention.learn(self.to, routes);
@@ -295,8 +295,7 @@ impl<'a> Relay<'a> {
     /// Topics that are read, and whose target was deleted and made again: it lacks what the one before has got.
     pub fn with_remade_target(&self) -> BTreeSet<TopicName> {
         let is_remade = |topic: &&TopicName| {
-            let now = self.writers.get(*topic).and_then(|(_, route)| id_of(self.to, &route.to));
-            self.target(topic).zip(now).is_some_and(|(then, now)| then != now)
+            self.writers.get(*topic).is_some_and(|(_, route)| self.to.client.cluster().is_remade(&route.to, self.target(topic)))
         };
         self.ends.keys().map(|tp| &tp.topic).collect::<BTreeSet<_>>().into_iter().filter(is_remade).cloned().collect()
     }
@@ -396,11 +395,6 @@ impl<'a> Relay<'a> {
 /// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.
 pub fn target_note(topic: &TopicName, id: Option<TopicId>) -> String {
     id.map_or_else(|| topic.to_string(), |id| format!("{topic} {id}"))
-}
-
-/// Which topic has this name, as far as that was heard.
-pub fn id_of(session: &Session, topic: &TopicName) -> Option<TopicId> {
-    session.client.cluster().topics.get(topic)?.id
 }
 
 /// What a run fails with that has lost its target.

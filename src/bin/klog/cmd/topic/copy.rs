@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, id_of, source_cut, target_note, target_remade};
+use crate::cmd::relay::{Pumped, Relay, Route, source_cut, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -143,7 +143,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
     let Some(id) = id else { return Ok(BTreeMap::new()) };
     let mut positions = session.wait(session.client.admin().group_offsets(id, None))?;
-    let note = target_note(to, id_of(session, to));
+    let note = target_note(to, session.client.cluster().topic_id(to));
     // Earlier versions noted the name alone.
     positions.retain(|_, committed| [note.as_str(), to.as_str()].contains(&committed.metadata.as_str()));
     Ok(positions)
