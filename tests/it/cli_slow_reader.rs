@@ -139,3 +139,25 @@ fn who_reads_to_an_end_is_done_when_another_member_has_got_everything() {
     let _second = member(&node, &[&by_name[..], &["a"]].concat());
     assert_eq!(take_slowly(&node, first).0, Some(0));
 }
+
+#[test]
+fn an_end_of_one_topic_is_not_used_in_the_next_of_its_name() {
+    let node = node_with_quick_heartbeats();
+    ok(&node, &["produce", "u"], b"old\n");
+    let by_name = ["-g", "g", "--protocol", "consumer", "-X", "group.remote.assignor=range", "--instance-id"];
+    let mut other = Following::start(&node, &[&["u"], &by_name[..], &["a"]].concat());
+    other.expect("old\n");
+    // It waits for one more record of `t`, and never has the first `u`.
+    let mut reader = Following::start(&node, &[&["t", "u", "-o", ":901", "--timeout", "30s"], &by_name[..], &["z"]].concat());
+    reader.expect(&lines(1..=900));
+    other.signal(Signal::SIGKILL);
+    ok(&node, &["topic", "delete", "u", "-y"], b"");
+    ok(&node, &["produce", "u"], lines(1..=901).as_bytes());
+    ok(&node, &["group", "kick", "g", "a", "-y"], b"");
+    let said = BufReader::new(reader.child.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    assert!(said.contains("made again"), "{said}");
+    ok(&node, &["produce", "t"], b"901\n");
+    reader.expect("901\n");
+    let (code, rest, _) = reader.ended();
+    assert_eq!((code, rest.as_str()), (Some(1), ""));
+}

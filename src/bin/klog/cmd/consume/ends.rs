@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::client::{ClientError, Isolation, Position};
-use klog::types::{Offset, TopicName, TopicPartition, WallMs};
+use klog::client::{ClientError, Cluster, Isolation, Position};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::options::Options;
 use super::{first_edge, partitions};
@@ -20,11 +20,17 @@ pub struct Plan {
     otherwise: Option<Position>,
     /// `None`: there is no end.
     to: Option<BTreeMap<TopicPartition, Offset>>,
+    /// The topics that the ends are of. One means nothing in the next topic of that name.
+    topic_ids: BTreeMap<TopicName, TopicId>,
     /// Whether the ends may lie behind the last records, and are waited for.
     awaits_ends: bool,
     /// Those that are read and not done.
     open: BTreeSet<TopicPartition>,
-    /// Those among them that did not say where they start and end, which it takes to know where reading begins in them.
+    /// Those that were read up to their end.
+    finished: BTreeSet<TopicPartition>,
+    /// Those that the group took away before their end, and has not given back.
+    unfinished: BTreeSet<TopicPartition>,
+    /// Open ones that did not say where they start and end, which it takes to know where reading begins in them.
     unplaced: BTreeMap<TopicPartition, Edge>,
     /// Positions of a group that lie behind the end of their logs: nothing is reached there, for the consumer is about to go back.
     beyond: BTreeMap<TopicPartition, Offset>,
@@ -128,6 +134,8 @@ impl Plan {
             }
             self.total = Some(total);
         }
+        let cluster = session.client.cluster();
+        self.topic_ids = pinned.keys().filter_map(|tp| Some((tp.topic.clone(), cluster.topic_id(&tp.topic)?))).collect();
         self.to = Some(pinned);
         Ok(())
     }
@@ -164,8 +172,31 @@ impl Plan {
         }
     }
 
+    /// Whether a topic is another one than that whose ends were pinned.
+    pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
+        cluster.is_remade(topic, self.topic_ids.get(topic).copied())
+    }
+
+    /// Whether a partition was read up to its end.
+    pub fn is_finished(&self, tp: &TopicPartition) -> bool {
+        self.finished.contains(tp)
+    }
+
+    /// The group took a partition away.
+    pub fn revoked(&mut self, tp: &TopicPartition) {
+        let was_open = self.has_end() && self.open.contains(tp);
+        self.lost(tp);
+        self.unfinished.extend(was_open.then(|| tp.clone()));
+    }
+
+    /// One partition of each topic that the group has taken something of before its end.
+    pub fn unfinished(&self) -> BTreeMap<TopicName, TopicPartition> {
+        self.unfinished.iter().map(|tp| (tp.topic.clone(), tp.clone())).collect()
+    }
+
     /// A group gave us a partition. Gives whether there is nothing to read in it.
     pub fn assigned(&mut self, tp: &TopicPartition, position: Position) -> bool {
+        self.unfinished.remove(tp);
         self.open.insert(tp.clone());
         self.reached(tp, position.offset().unwrap_or(Offset::ZERO))
     }
@@ -203,6 +234,7 @@ impl Plan {
     /// A partition cannot be read, or is somebody else's now.
     pub fn lost(&mut self, tp: &TopicPartition) {
         self.open.remove(tp);
+        self.unfinished.remove(tp);
         self.unplaced.remove(tp);
         self.beyond.remove(tp);
     }
@@ -219,8 +251,8 @@ impl Plan {
         }
         self.beyond.remove(tp);
         let done = self.end(tp).is_some_and(|end| end <= next);
-        if done {
-            self.open.remove(tp);
+        if done && self.open.remove(tp) {
+            self.finished.insert(tp.clone());
         }
         done
     }

@@ -32,14 +32,12 @@ impl Reading<'_> {
 
     /// In a group: where nothing was committed, reading begins as `-o` says.
     pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> anyhow::Result<()> {
-        let mut tps = Vec::new();
-        for tp in partitions {
-            // The end that was pinned in one topic means nothing in the next of its name.
-            if self.unfinished.remove(tp).is_some_and(|id| self.consumer.client().cluster().is_remade(&tp.topic, id)) {
-                self.consumer.pause(tp);
+        let cluster = self.consumer.client().cluster();
+        let (remade, tps): (Vec<_>, Vec<_>) = partitions.iter().cloned().partition(|tp| plan.is_remade(&cluster, &tp.topic));
+        for tp in &remade {
+            self.consumer.pause(tp);
+            if !plan.is_finished(tp) {
                 self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
-            } else {
-                tps.push(tp.clone());
             }
         }
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
@@ -104,27 +102,23 @@ impl Reading<'_> {
             plan.left();
         }
         for tp in partitions {
-            if plan.has_end() && plan.open().contains(tp) {
-                self.unfinished.insert(tp.clone(), self.consumer.topic_id(tp));
-            }
             self.ours.remove(tp);
             self.forget(tp);
-            plan.lost(tp);
+            plan.revoked(tp);
         }
     }
 
     /// What the group took away before its end is another member's to read, unless it went with its topic.
     pub(super) async fn check_unfinished(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
-        let by_topic: BTreeMap<_, _> =
-            std::mem::take(&mut self.unfinished).into_iter().map(|(tp, id)| (tp.topic.clone(), (tp, id))).collect();
+        let by_topic = plan.unfinished();
         if by_topic.is_empty() {
             return Ok(());
         }
         let cluster = self.consumer.client().metadata(Topics::Named(&by_topic.keys().cloned().collect::<Vec<_>>())).await?;
-        for (topic, (tp, id)) in by_topic {
+        for (topic, tp) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
-            } else if cluster.is_remade(&topic, id) {
+            } else if plan.is_remade(&cluster, &topic) {
                 self.fail(&tp, ClientError::Remade { tp: tp.clone() }, plan)?;
             }
         }

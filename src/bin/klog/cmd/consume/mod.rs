@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
-use klog::types::{Offset, TopicId, TopicName, TopicPartition};
+use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::cmd::flags::patterns;
 use crate::cmd::place;
@@ -81,7 +81,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
-        unfinished: BTreeMap::new(),
         first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
@@ -189,8 +188,6 @@ struct Reading<'a> {
     in_group: bool,
     /// What the group gave us. The consumer has what it takes away until the next poll, when others may have it.
     ours: BTreeSet<TopicPartition>,
-    /// What it took away before its end, and which topic that was of.
-    unfinished: BTreeMap<TopicPartition, Option<TopicId>>,
     /// Where each partition ended when its first records came.
     first_ends: BTreeMap<TopicPartition, Offset>,
     /// The group, while somebody who gave a position has not heard whether it counts.
