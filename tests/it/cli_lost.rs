@@ -1,7 +1,7 @@
 //! Verbs whose answers get lost on the way, and whose records go before they are read: what they say then is true.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::FetchRequest;
@@ -14,11 +14,13 @@ use klog::wire::api::k44_incremental_alter_configs::{IncrementalAlterConfigsRequ
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
 use klog::wire::error::ErrorCode;
+use nix::sys::signal::Signal;
 
 use crate::between::Watched;
+use crate::cli_consume::Following;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::raw::Raw;
-use crate::support::Node;
+use crate::support::{LONG, Node};
 
 /// Exit code and stderr of `klog` with these words, which reaches the node by the watched way.
 fn through(watched: &Watched, words: &str, input: &[u8]) -> (Option<i32>, String) {
@@ -312,4 +314,22 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     let output = klog(&node, &["consume", "t", "-g", "g", "-e"], b"");
     assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("it is read from 3 on"), "{output:?}");
     check(&node, &["group", "export", "g"], "t,0,4\n");
+}
+
+#[test]
+fn a_signal_ends_a_member_that_asks_where_the_log_ends_now() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(&watched.node, &["consume", "t", "-g", "g", "-e"], b"");
+    // The end is pinned before the group's position, as where another member has read on since.
+    for _start_and_end in 0..2 {
+        watched.changes(|asked: &mut ListOffsetsRequest| asked.topics[0].partitions[0].timestamp = -2);
+    }
+    let ((arrives, arrived), (_ends, ended)) = (mpsc::channel(), mpsc::channel::<()>());
+    watched.before(ApiKey::ListOffsets, move |_, _| _ = (arrives.send(()), ended.recv()));
+    let member = Following::start(&watched.node, &["t", "-g", "g", "-e"]);
+    arrived.recv_timeout(LONG).unwrap();
+    member.signal(Signal::SIGTERM);
+    let (code, _, said) = member.ended();
+    assert!(code == Some(1) && said.contains("a signal came before the end"), "{said}");
 }

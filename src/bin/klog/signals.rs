@@ -81,6 +81,14 @@ impl Stop {
         // The sender lives as long as the process does.
         let _ = self.asked.wait_for(|asked| *asked).await;
     }
+
+    /// What `work` comes to; `None`, with the work dropped, where it is asked first.
+    pub async fn unless_asked<T>(mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            done = work => Some(done),
+            () = self.wait() => None,
+        }
+    }
 }
 
 /// Waits for the signal that ends at once, and says that there is one: to end well may take minutes where a broker is silent.

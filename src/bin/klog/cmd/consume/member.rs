@@ -42,11 +42,7 @@ impl Reading<'_> {
         }
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
         let committed = loop {
-            let asked = tokio::select! {
-                asked = self.consumer.committed(&tps) => asked,
-                () = self.stop.wait() => return Ok(()),
-            };
-            match asked {
+            match self.consumer.committed(&tps).await {
                 Err(error) if error.is_retriable() && !plan.has_end() => self.talk.explain(format!("positions are not known yet: {error}")),
                 asked => break asked?,
             }

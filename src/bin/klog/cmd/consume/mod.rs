@@ -293,7 +293,7 @@ impl Reading<'_> {
         }
         if !full && plan.is_done() {
             self.emit(options.count, plan, true)?;
-            self.check_unfinished(plan).await?;
+            self.stop.clone().unless_asked(self.check_unfinished(plan)).await.ok_or(Stopped)??;
         }
         progress.clear();
         if full || plan.is_done() { Ok(self.outcome()) } else { Err(Stopped.into()) }
@@ -341,14 +341,14 @@ impl Reading<'_> {
         match event {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),
             Event::Records(fetched) => return self.print(&fetched, count, plan),
-            Event::Assigned(partitions) => self.assigned(&partitions, plan).await?,
+            Event::Assigned(partitions) => self.stop.clone().unless_asked(self.assigned(&partitions, plan)).await.unwrap_or(Ok(()))?,
             Event::Revoked(partitions) => {
                 self.hand_over(Until::Taken)?;
                 let positions = self.positions();
-                tokio::select! {
-                    settled = self.commits.settle(&self.consumer, positions) => drop(settled?),
+                let settled = self.stop.clone().unless_asked(self.commits.settle(&self.consumer, positions)).await;
+                if settled.transpose()?.is_none() {
                     // The last commit says it all: until the next poll, which never comes, the partitions are ours.
-                    () = self.stop.wait() => return Ok(false),
+                    return Ok(false);
                 }
                 if self.commits.take_put_out() {
                     self.tell_put_out();
