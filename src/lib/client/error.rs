@@ -143,13 +143,13 @@ pub enum ClientError {
         tp: TopicPartition,
     },
     /// The log was cut below a position that was already read (an unclean leader election).
-    #[error("{tp}: the log was cut at offset {end} below position {offset}")]
+    #[error("{tp}: what was read before position {offset} is not in the log any more: that was cut at offset {end}, or before")]
     Truncated {
         /// The partition.
         tp: TopicPartition,
         /// Where the next record was to come from.
         offset: i64,
-        /// Where the log ends that both sides share.
+        /// How far the log that both sides share goes at most.
         end: i64,
     },
     /// A call that needs a group on a consumer without one, an assignment made by hand on a member of a group, or a text that is too long.

@@ -493,7 +493,9 @@ impl Reader {
     fn on_diverged(&self, tp: &TopicPartition, asked: Wanted, end: i64) {
         let end = Offset::new(end).unwrap_or_default();
         if self.board.config.offset_reset == OffsetReset::None {
-            let error = ClientError::Truncated { tp: tp.clone(), offset: asked.ask.offset.get(), end: end.get() };
+            // `end` is that of an earlier epoch, which may have gone on for longer in the leader's log than in the one that was read.
+            let offset = asked.ask.offset.get();
+            let error = ClientError::Truncated { tp: tp.clone(), offset, end: end.get().min(offset - 1).max(0) };
             return self.board.unreadable(tp, asked.token, error);
         }
         let mut state = self.board.state();
