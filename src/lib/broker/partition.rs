@@ -347,17 +347,10 @@ impl Partition {
     pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
         let mut guard = self.lock();
         let state = &mut *guard;
-        // A leader that may have been replaced sends its readers away, so that they find the next one.
-        let any_may = ask.any_replica && !state.replica.is_leader();
-        let leads_only = match ask.by {
-            Reader::Consumer => !any_may,
-            Reader::Claims(id) => state.replica.follower(id, None).map(|()| !any_may)?,
-            Reader::Replica(by) => state.replica.follower(by.id, by.broker_epoch).map(|()| true)?,
-        };
-        match (leads_only, ask.by) {
-            (true, _) => state.replica.lead(ask.epoch)?,
-            (false, Reader::Consumer) => state.replica.serve_as_follower(ask.epoch)?,
-            (false, Reader::Claims(_) | Reader::Replica(_)) => state.replica.known(ask.epoch)?,
+        match ask.by {
+            Reader::Consumer => state.replica.serve(None, ask.any_replica, ask.epoch)?,
+            Reader::Claims(id) => state.replica.serve(Some(id), ask.any_replica, ask.epoch)?,
+            Reader::Replica(by) => state.replica.follower(by.id, by.broker_epoch).and_then(|()| state.replica.lead(ask.epoch))?,
         };
         let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
         let (start, end) = (log.start(), log.end());

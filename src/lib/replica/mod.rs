@@ -376,10 +376,18 @@ impl Replica {
         self.cut_off && self.assignment.isr.iter().any(|id| *id != self.me)
     }
 
-    /// Whether a consumer may read from this replica, which does not lead (KIP-392). One that may get no more records sends it away: it would
-    /// take the silence for that of the producers.
-    pub fn serve_as_follower(&self, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, Refusal> {
+    /// Whether a client may read here. `as_node` is the replica that it says it is, without proof; `any_replica` that it may be served by a
+    /// follower (KIP-392). A follower that may get no more records sends consumers away: they would take the silence for that of the producers.
+    pub fn serve(&self, as_node: Option<BrokerId>, any_replica: bool, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, Refusal> {
+        as_node.map_or(Ok(()), |id| self.follower(id, None))?;
+        // A leader that may have been replaced sends its readers away, so that they find the next one.
+        if !any_replica || self.is_leader() {
+            return self.lead(claimed);
+        }
         let epoch = self.known(claimed)?;
+        if as_node.is_some() {
+            return Ok(epoch);
+        }
         match (self.cut_off, self.assignment.isr.contains(&self.me)) {
             (false, true) => Ok(epoch),
             (false, false) => Err(Refusal::NotLeader { leader: self.assignment.leader, epoch }),
