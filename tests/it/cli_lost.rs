@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use klog::wire::api::ApiKey;
+use klog::wire::api::k00_produce::{self as k00, ProduceRequest, ProduceResponse};
 use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k03_metadata::MetadataRequest;
@@ -332,4 +333,20 @@ fn a_signal_ends_a_member_that_asks_where_the_log_ends_now() {
     member.signal(Signal::SIGTERM);
     let (code, _, said) = member.ended();
     assert!(code == Some(1) && said.contains("a signal came before the end"), "{said}");
+}
+
+#[test]
+fn a_broker_that_fails_after_the_append_costs_no_later_record() {
+    let watched = Watched::start();
+    watched.does_then(ApiKey::Produce, |_| ());
+    let has_failed = AtomicBool::new(false);
+    watched.answers_some(move |asked: ProduceRequest| {
+        let failed = k00::ResponsePartitionResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() };
+        let topic = &asked.topic_data[0];
+        let topic = k00::ResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses: vec![failed] };
+        (!has_failed.swap(true, Ordering::Relaxed)).then(|| ProduceResponse { responses: vec![topic], ..Default::default() })
+    });
+    let (code, said) = through(&watched, "produce t -X batch.size=1 -X max.in.flight.requests.per.connection=1", b"a\nb\nc\n");
+    assert!(code == Some(1) && said.contains("UNKNOWN_SERVER_ERROR"), "{said}");
+    check(&watched.node, &["consume", "t", "-e"], "a\nb\nc\n");
 }

@@ -111,6 +111,11 @@ impl Sender {
                 // That this try came to nothing says nothing of an earlier one whose answer got lost.
                 self.again(tp, batch, failure(), was_unsure || !comes_before_append(code));
             }
+            // A broker may fail so after the append. It would take the next batch with these sequence numbers for a repetition.
+            ErrorCode::UnknownServerError => {
+                (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+                self.failed(tp, batch, failure());
+            }
             _ => match self.lanes.get_mut(tp) {
                 // Its failure would take along those before it. It is refused again when they are through.
                 Some(lane) if self.after_failure == AfterFailure::Stop && !was_unsure && lane.has_before(batch.sequence) => {
