@@ -54,7 +54,7 @@ impl Sender {
     /// No answer came: nobody knows what is stored.
     fn on_lost(&mut self, failure: &ClientError, batches: Vec<(TopicPartition, Batch)>) {
         self.want_refresh();
-        for (tp, mut batch) in batches {
+        for (tp, batch) in batches {
             if let Some(lane) = self.lanes.get_mut(&tp) {
                 lane.came_back(batch.sequence);
             }
@@ -62,10 +62,10 @@ impl Sender {
                 self.again(&tp, batch, failure.again(), true);
             } else {
                 // What a broker cannot take was not sent.
-                if !matches!(failure, ClientError::Unsupported { .. }) {
-                    (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+                match failure {
+                    ClientError::Unsupported { .. } => self.failed(&tp, batch, failure.again()),
+                    _ => self.failed_unsure(&tp, batch, failure.again()),
                 }
-                self.failed(&tp, batch, failure.again());
             }
         }
     }
@@ -112,10 +112,7 @@ impl Sender {
                 self.again(tp, batch, failure(), was_unsure || !comes_before_append(code));
             }
             // A broker may fail so after the append. It would take the next batch with these sequence numbers for a repetition.
-            ErrorCode::UnknownServerError => {
-                (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
-                self.failed(tp, batch, failure());
-            }
+            ErrorCode::UnknownServerError => self.failed_unsure(tp, batch, failure()),
             _ => match self.lanes.get_mut(tp) {
                 // Its failure would take along those before it. It is refused again when they are through.
                 Some(lane) if self.after_failure == AfterFailure::Stop && !was_unsure && lane.has_before(batch.sequence) => {
@@ -152,6 +149,12 @@ impl Sender {
         if let Some(lane) = self.lanes.get_mut(tp) {
             lane.give_back(batch);
         }
+    }
+
+    /// It is given up, and may be stored.
+    fn failed_unsure(&mut self, tp: &TopicPartition, mut batch: Batch, failure: ClientError) {
+        (batch.unsure, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+        self.failed(tp, batch, failure);
     }
 
     /// It is given up.
