@@ -81,15 +81,14 @@ impl Sender {
             }
             // It was stored before, too long ago for the broker to know where.
             ErrorCode::DuplicateSequenceNumber => self.stored(tp, batch, Stored { base_offset: None, append_time: None }),
-            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if 1 < batch.records_count => self.halve(tp, batch),
-            // One that may be stored already must not go again in another shape.
-            ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp if !was_unsure && can_drop(&batch, &answer) => {
-                match self.after_failure {
-                    AfterFailure::GoOn => self.drop_refused(tp, batch, &answer),
-                    // Until the first refused record travels alone, and all before it are stored.
-                    AfterFailure::Stop => self.halve(tp, batch),
-                }
-            }
+            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if 1 < batch.records_count => self.halve(tp, batch, was_unsure),
+            ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp if can_drop(&batch, &answer) => match self.after_failure {
+                AfterFailure::GoOn if !was_unsure => self.drop_refused(tp, batch, &answer),
+                // Until the first refused record travels alone, and all before it are stored. Halves keep their sequences.
+                AfterFailure::GoOn | AfterFailure::Stop => self.halve(tp, batch, was_unsure),
+            },
+            // The whole may have been stored before the limit was lowered.
+            ErrorCode::OutOfOrderSequenceNumber if batch.is_part_of_unsure => self.failed_unsure(tp, batch, failure()),
             ErrorCode::OutOfOrderSequenceNumber if self.lanes.get(tp).is_some_and(|lane| lane.is_behind_a_failure(batch.sequence)) => {
                 // The price of a failure before it, not one of its own. That one's answer may come later, also from another leader.
                 if let Some(lane) = self.lanes.get_mut(tp) {
@@ -130,6 +129,9 @@ impl Sender {
         let identity = self.stamp();
         if let Some(lane) = self.lanes.get_mut(tp) {
             lane.stored(identity, batch.next_sequence());
+            if batch.is_part_of_unsure {
+                lane.end_doubts();
+            }
         }
         *lock(&self.accumulator.setback.failure) = None;
         batch.finish(tp, Ok(stored), &self.accumulator, &mut *self.tell);
@@ -169,13 +171,13 @@ impl Sender {
     }
 
     /// It is refused as a whole: its halves may not be.
-    fn halve(&mut self, tp: &TopicPartition, batch: Batch) {
+    fn halve(&mut self, tp: &TopicPartition, batch: Batch, unsure: bool) {
         let half = batch.records_count / 2;
         let parts = batch.split(&self.accumulator, self.stamp(), 2, |nth| usize::from(half <= nth));
         self.accumulator.split();
         if let Some(lane) = self.lanes.get_mut(tp) {
             for part in parts {
-                lane.give_back(part);
+                lane.give_back(Batch { unsure, is_part_of_unsure: unsure, ..part });
             }
         }
     }

@@ -36,6 +36,8 @@ pub(super) struct Batch {
     pub(super) unsure: bool,
     /// That was so after some try, with or without a sequence that has to stay for it.
     pub(super) may_be_stored: bool,
+    /// It was cut from an unsure batch. A broker that has the whole does not know the part again, and calls it out of order.
+    pub(super) is_part_of_unsure: bool,
     /// Why it did not get through so far.
     pub(super) failure: Option<ClientError>,
 }
@@ -60,6 +62,7 @@ impl Batch {
             attempts: 0,
             unsure: false,
             may_be_stored: false,
+            is_part_of_unsure: false,
             failure: None,
         }
     }

@@ -5,7 +5,7 @@
 //! well, refused as out of order, and nothing leaves until none is in flight. Then it is *settled*: those that came back go again from
 //! the first. A batch that surely was not stored and is given up leaves a gap of sequences, so those behind it get new ones, from where the
 //! gap begins. A batch is *unsure* when it was sent and no answer says what became of it: its sequence must stay until a broker has told, for it
-//! may be stored.
+//! may be stored. It travels alone: a broker knows only the last five batches again, and others would push it out.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,12 +22,15 @@ pub(super) struct Lane {
     pub(super) queue: Arc<PartitionQueue>,
     /// The first sequences of the batches in flight.
     in_flight: Vec<Sequence>,
+    /// Whether the last one to leave was unsure.
+    sent_unsure: bool,
     /// The broker that the last one went to.
     sent_to: Option<BrokerId>,
     /// What goes again, in order of sequence.
     again: VecDeque<Batch>,
     next_sequence: Sequence,
-    /// The id under which a broker has stored something here.
+    /// The id under which a broker has just stored something here. After a pause or a failure it may have forgotten us: producers
+    /// expire, and topics are made anew.
     known_as: Option<i64>,
     /// The sequence after the last record that is stored, where anything is since sequences began.
     stored_end: Option<Sequence>,
@@ -50,6 +53,7 @@ impl Lane {
         Lane {
             queue,
             in_flight: Vec::new(),
+            sent_unsure: false,
             sent_to: None,
             again: VecDeque::new(),
             next_sequence: Sequence::ZERO,
@@ -74,8 +78,9 @@ impl Lane {
     }
 
     /// A batch leaves.
-    pub(super) fn sent(&mut self, sequence: Sequence, to: BrokerId, now: Instant) {
-        self.in_flight.push(sequence);
+    pub(super) fn sent(&mut self, batch: &Batch, to: BrokerId, now: Instant) {
+        self.in_flight.push(batch.sequence);
+        self.sent_unsure = batch.unsure;
         self.sent_to = Some(to);
         self.last_sent = Some(now);
     }
@@ -85,16 +90,24 @@ impl Lane {
     /// refused the first.
     pub(super) fn may_send_to(&self, leader: BrokerId, identity: Option<Identity>) -> bool {
         let is_known = identity.is_none_or(|identity| self.known_as == Some(identity.id));
-        self.in_flight.is_empty() || (is_known && self.sent_to == Some(leader))
+        let goes_alone = self.sent_unsure || self.again.front().is_some_and(|next| next.unsure);
+        self.in_flight.is_empty() || (is_known && !goes_alone && self.sent_to == Some(leader))
     }
 
     /// A batch is stored that ends before that sequence.
     pub(super) fn stored(&mut self, identity: Option<Identity>, end: Sequence) {
         self.last_stored = Some(Instant::now());
         self.failing_since = None;
-        self.known_as = identity.map(|identity| identity.id);
+        self.known_as = identity.map(|identity| identity.id).filter(|_| self.is_in_flight() || self.has_batches());
         if self.stored_end.is_none_or(|known| is_before(known, end)) {
             self.stored_end = Some(end);
+        }
+    }
+
+    /// A part of an unsure batch is stored. So the whole was not, nor anything behind it.
+    pub(super) fn end_doubts(&mut self) {
+        for batch in &mut self.again {
+            (batch.unsure, batch.may_be_stored, batch.is_part_of_unsure) = (false, false, false);
         }
     }
 
@@ -188,8 +201,16 @@ impl Lane {
             return;
         }
         self.held = false;
-        let Some(mut sequence) = self.resequence_from.take() else { return };
-        for batch in &mut self.again {
+        self.known_as = None;
+        if let Some(gap) = self.resequence_from.take() {
+            let before_gap = self.again.iter().take_while(|batch| is_before(batch.sequence, gap)).count();
+            self.resequence(before_gap, identity, gap);
+        }
+    }
+
+    /// All that go again but the first `kept` get sequences from there on.
+    fn resequence(&mut self, kept: usize, identity: Option<Identity>, mut sequence: Sequence) {
+        for batch in self.again.iter_mut().skip(kept) {
             batch.restamp(identity, sequence);
             sequence = batch.next_sequence();
         }
@@ -200,10 +221,8 @@ impl Lane {
     pub(super) fn renew(&mut self, identity: Identity) {
         assert!(!self.is_in_flight(), "an identity changes only when nothing is in flight");
         assert!(!self.has_unsure(), "an identity changes only when every fate is known");
-        self.stored_end = None;
-        self.resequence_from = Some(Sequence::ZERO);
-        self.held = true;
-        self.settle(Some(identity));
+        (self.stored_end, self.resequence_from, self.known_as, self.held) = (None, None, None, false);
+        self.resequence(0, Some(identity), Sequence::ZERO);
     }
 
     /// The next batch that goes again: in order, or, while the lane is held, those of an unknown fate.
@@ -253,8 +272,9 @@ mod tests {
             }
             let Head::Ready(open) = queue.head(Instant::now(), true, |opened| opened) else { panic!("a batch is there") };
             let sequence = lane.take_sequence(open.builder.records_count());
-            lane.sent(sequence, BrokerId::new(1).expect("an id"), Instant::now());
-            batches.push(Batch::seal(open, Some(ME), sequence));
+            let batch = Batch::seal(open, Some(ME), sequence);
+            lane.sent(&batch, BrokerId::new(1).expect("an id"), Instant::now());
+            batches.push(batch);
         }
         (lane, batches)
     }
@@ -300,6 +320,15 @@ mod tests {
         let order: Vec<i32> = std::iter::from_fn(|| lane.take_again(false)).map(|batch| stamped(&batch).1).collect();
         assert_eq!(order, [0, 3]);
         assert_eq!(lane.take_sequence(1).get(), 7);
+    }
+
+    #[test]
+    fn what_is_before_a_gap_keeps_its_sequence() {
+        let (mut lane, mut batches) = lane(&[2, 3, 4]);
+        give_up(&mut lane, batches.remove(1));
+        batches.into_iter().for_each(|batch| give_back(&mut lane, batch));
+        lane.settle(Some(ME));
+        assert_eq!(Vec::from_iter(lane.again().map(|batch| stamped(batch).1)), [0, 2]);
     }
 
     #[test]

@@ -194,21 +194,27 @@ impl Sender {
         }
     }
 
+    fn knows_every_fate(&self) -> bool {
+        self.requests_in_flight == 0 && !self.lanes.values().any(Lane::has_unsure)
+    }
+
+    fn needs_identity(&self) -> bool {
+        match &self.identity {
+            IdentityState::Wanted => true,
+            IdentityState::Stale(_) => self.knows_every_fate(),
+            IdentityState::None | IdentityState::Asked | IdentityState::Is(_) => false,
+        }
+    }
+
     /// Asks for an identity where one is due.
     fn identify(&mut self) {
         if let Some(transactions) = &self.transactions {
-            let settled = self.requests_in_flight == 0 && !self.lanes.values().any(Lane::has_unsure);
-            if let Some(identity) = settled.then(|| transactions.renewed()).flatten() {
+            if let Some(identity) = self.knows_every_fate().then(|| transactions.renewed()).flatten() {
                 self.identified(identity);
             }
             return;
         }
-        let due = match &self.identity {
-            IdentityState::Wanted => true,
-            IdentityState::Stale(_) => self.requests_in_flight == 0 && !self.lanes.values().any(Lane::has_unsure),
-            IdentityState::None | IdentityState::Asked | IdentityState::Is(_) => false,
-        };
-        if !due {
+        if !self.needs_identity() {
             return;
         }
         self.identity = IdentityState::Asked;
@@ -350,7 +356,7 @@ impl Sender {
             }
             return match lane.take_again(held) {
                 Some(batch) => {
-                    lane.sent(batch.sequence, leader, now);
+                    lane.sent(&batch, leader, now);
                     Next::Send(batch)
                 }
                 None => Next::Later,
@@ -372,8 +378,9 @@ impl Sender {
             Head::Waits(at) => Next::At(at),
             Head::Ready(open) => {
                 let sequence = lane.take_sequence(open.builder.records_count());
-                lane.sent(sequence, leader, now);
-                Next::Send(Batch::seal(open, identity, sequence))
+                let batch = Batch::seal(open, identity, sequence);
+                lane.sent(&batch, leader, now);
+                Next::Send(batch)
             }
         }
     }
@@ -685,5 +692,7 @@ enum Next {
     Nothing,
 }
 
+#[cfg(test)]
+mod simulation;
 #[cfg(test)]
 mod tests;

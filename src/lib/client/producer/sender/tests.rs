@@ -10,19 +10,19 @@ use crate::types::{PartitionIndex, Sequence};
 use crate::wire::api::k00_produce::{ResponsePartitionResponse, ResponseRecordError, ResponseTopic};
 use crate::wire::error::ErrorCode;
 
-fn id(number: i32) -> BrokerId {
+pub(super) fn id(number: i32) -> BrokerId {
     BrokerId::new(number).expect("an id")
 }
 
 const ME: Identity = Identity { id: 7, epoch: 0, transactional: false };
 
 /// When every batch is due.
-fn later() -> Instant {
+pub(super) fn later() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
 /// A sender that has never met a broker, and a record for it.
-fn sender() -> (Sender, TopicPartition) {
+pub(super) fn sender() -> (Sender, TopicPartition) {
     let client = Client::new(ClientConfig::new("h:1"));
     let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
     let partition = PartitionIndex::new(0).expect("a number");
@@ -36,12 +36,12 @@ fn sender() -> (Sender, TopicPartition) {
     (sender, tp)
 }
 
-fn push(sender: &Sender, tp: &TopicPartition, tag: u64, value: &[u8]) {
+pub(super) fn push(sender: &Sender, tp: &TopicPartition, tag: u64, value: &[u8]) {
     let record = NewRecord { value: Some(value), ..NewRecord::default() };
     sender.accumulator.push(&sender.lanes[tp].queue, &record, &mut Pen::default(), tag, None).expect("room");
 }
 
-fn answer(code: ErrorCode) -> Result<Option<ProduceResponse>, ClientError> {
+pub(super) fn answer(code: ErrorCode) -> Result<Option<ProduceResponse>, ClientError> {
     let partition = ResponsePartitionResponse { error_code: code.code(), ..ResponsePartitionResponse::default() };
     let topic = ResponseTopic { name: "t".to_owned(), partition_responses: vec![partition], ..ResponseTopic::default() };
     Ok(Some(ProduceResponse { responses: vec![topic], ..ProduceResponse::default() }))
@@ -102,13 +102,13 @@ fn a_producer_without_gaps_stops_behind_what_came_before_the_refused_record() {
     };
     let first = leave(&mut sender);
     push(&sender, &tp, 1, b"large");
-    let mut both = [first, leave(&mut sender)];
+    let both = [first, leave(&mut sender)];
     push(&sender, &tp, 2, b"v");
     for (batches, code) in both.into_iter().zip([ErrorCode::NotEnoughReplicas, ErrorCode::MessageTooLarge]) {
         sender.on_answer(answer(code), batches);
     }
-    both = [leave(&mut sender), leave(&mut sender)];
-    for (batches, code) in both.into_iter().zip([ErrorCode::None, ErrorCode::MessageTooLarge]) {
+    for code in [ErrorCode::None, ErrorCode::MessageTooLarge] {
+        let batches = leave(&mut sender);
         sender.on_answer(answer(code), batches);
     }
     assert!(!sender.admit(&tp, &mut BTreeSet::new()) && sender.lanes[&tp].is_done());

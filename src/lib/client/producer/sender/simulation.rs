@@ -1,0 +1,214 @@
+//! An idempotent sender and one partition's leader, with every order of sending, refusing and losing that a seed comes up with.
+//! What must hold whatever happens: no record is in the log twice or out of order, and each one's outcome is true.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+use super::tests::{answer, id, later, push, sender};
+use super::*;
+use crate::client::producer::batch::visit;
+use crate::wire::api::k00_produce::ResponseRecordError;
+use crate::wire::error::ErrorCode;
+use crate::wire::records::BatchView;
+
+/// So many batches of a producer a broker knows again, and so many requests are in flight (Kafka's `ProducerStateEntry`).
+const WINDOW: usize = 5;
+
+/// A leader that checks as Kafka's `UnifiedLog` does: size, then records, then sequences.
+struct Leader {
+    log: Vec<u64>,
+    /// For each producer id, where the sequences of its last batches begin and end.
+    producers: BTreeMap<i64, VecDeque<(i32, i32)>>,
+    records_max: usize,
+    faults: Faults,
+}
+
+/// What goes wrong in a run, beside batches that are too large and replicas that are too few.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Faults {
+    /// Connections end, and waits for replicas.
+    LostAnswers,
+    InvalidRecords,
+    /// Both, and what costs sound records: a limit that changes, brokers that fail without a reason, time that runs out.
+    All,
+}
+
+impl Leader {
+    fn refuses(&self, number: u64) -> bool {
+        self.faults != Faults::LostAnswers && number % 23 == 22
+    }
+
+    /// The answer, and the records that it names.
+    fn append(&mut self, batch: &Batch) -> (ErrorCode, Vec<i32>) {
+        let mut numbers = Vec::new();
+        visit(&batch.bytes, |_, _, record| numbers.push(record.value.map_or(0, <[u8]>::len) as u64 - 1));
+        if self.records_max < numbers.len() {
+            return (ErrorCode::MessageTooLarge, Vec::new());
+        }
+        let invalid: Vec<i32> = (0..).zip(&numbers).filter(|(_, number)| self.refuses(**number)).map(|(nth, _)| nth).collect();
+        if !invalid.is_empty() {
+            return (ErrorCode::InvalidRecord, invalid);
+        }
+        let view = BatchView::first(&batch.bytes).expect("a batch");
+        let span = (view.header().base_sequence, view.header().base_sequence + batch.records_count);
+        let known = self.producers.entry(view.header().producer_id).or_default();
+        if known.contains(&span) {
+            return (ErrorCode::None, Vec::new());
+        }
+        if known.back().is_some_and(|(_, end)| *end != span.0) {
+            return (ErrorCode::OutOfOrderSequenceNumber, Vec::new());
+        }
+        known.push_back(span);
+        known.drain(..known.len().saturating_sub(WINDOW));
+        self.log.extend(numbers);
+        (ErrorCode::None, Vec::new())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    Stored,
+    Refused,
+    Unknown,
+}
+
+struct World {
+    sender: Sender,
+    tp: TopicPartition,
+    leader: Leader,
+    /// Requests that the leader has not read yet.
+    unread: VecDeque<Batch>,
+    /// Answers that the sender has not read yet.
+    answered: VecDeque<(Batch, ErrorCode, Vec<i32>)>,
+    pushed: u64,
+    ids: std::ops::RangeFrom<i64>,
+}
+
+impl World {
+    /// A record tells its number by its length.
+    fn push(&mut self) {
+        push(&self.sender, &self.tp, self.pushed, &vec![0; self.pushed as usize + 1]);
+        self.pushed += 1;
+    }
+
+    fn send(&mut self) {
+        if self.sender.needs_identity() {
+            self.sender.identified(Identity { id: self.ids.next().expect("has no end"), epoch: 0, transactional: false });
+        }
+        if self.sender.requests_in_flight < WINDOW
+            && self.sender.admit(&self.tp, &mut BTreeSet::new())
+            && let Next::Send(batch) = self.sender.next_batch(&self.tp, id(1), later(), true)
+        {
+            self.sender.requests_in_flight += 1;
+            self.unread.push_back(batch);
+        }
+    }
+
+    /// The leader reads a request. It may fail in place of the append, or of saying that it went well.
+    fn serve(&mut self, before: Option<ErrorCode>, after: Option<ErrorCode>) {
+        let Some(batch) = self.unread.pop_front() else { return };
+        let (code, named) = before.map_or_else(|| self.leader.append(&batch), |code| (code, Vec::new()));
+        self.answered.push_back((batch, after.filter(|_| code == ErrorCode::None).unwrap_or(code), named));
+    }
+
+    fn hear(&mut self) {
+        let Some((batch, code, named)) = self.answered.pop_front() else { return };
+        let mut response = answer(code).expect("an answer").expect("is there");
+        response.responses[0].partition_responses[0].record_errors =
+            named.into_iter().map(|batch_index| ResponseRecordError { batch_index, batch_index_error_message: None }).collect();
+        self.sender.requests_in_flight -= 1;
+        self.sender.on_answer(Ok(Some(response)), vec![(self.tp.clone(), batch)]);
+    }
+
+    fn disconnect(&mut self) {
+        for batch in self.answered.drain(..).map(|(batch, ..)| batch).chain(self.unread.drain(..)) {
+            let lost = ClientError::Disconnected { address: "h:1".to_owned(), api: "Produce", reason: String::new() };
+            self.sender.requests_in_flight -= 1;
+            self.sender.on_answer(Err(lost), vec![(self.tp.clone(), batch)]);
+        }
+    }
+
+    /// Without faults until each record has its outcome.
+    fn finish(&mut self, seed: u64) {
+        for _ in 0..10_000 {
+            if self.sender.lanes[&self.tp].is_done() {
+                return;
+            }
+            self.send();
+            self.serve(None, None);
+            self.hear();
+        }
+        panic!("seed {seed}: it does not end");
+    }
+}
+
+fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
+    let (is_harsh, loses) = (faults == Faults::All, faults != Faults::InvalidRecords);
+    let mut random = fastrand::Rng::with_seed(seed);
+    let (mut sender, tp) = sender();
+    let fates = Arc::new(Mutex::new(BTreeMap::new()));
+    let telling = Arc::clone(&fates);
+    sender.after_failure = after_failure;
+    sender.tell = Box::new(move |told: &Deliveries| {
+        let failed = if told.may_be_stored() { Fate::Unknown } else { Fate::Refused };
+        for tag in told.tags() {
+            assert_eq!(lock(&telling).insert(tag, told.outcome().map_or(failed, |_| Fate::Stored)), None, "seed {seed}: told twice");
+        }
+    });
+    let leader = Leader { log: Vec::new(), producers: BTreeMap::new(), records_max: random.usize(1..8), faults };
+    let mut world = World { sender, tp, leader, unread: VecDeque::new(), answered: VecDeque::new(), pushed: 1, ids: 100.. };
+    for _ in 0..400 {
+        match random.u8(..100) {
+            0..20 => world.push(),
+            20..52 => world.send(),
+            52..70 => world.serve(None, None),
+            70..88 => world.hear(),
+            88..90 => world.serve(Some(ErrorCode::NotEnoughReplicas), None),
+            90..93 if loses => world.serve(None, Some(ErrorCode::RequestTimedOut)),
+            93..95 if loses => world.disconnect(),
+            95 => {
+                // In a pause the producer expires, or the topic is made anew.
+                world.finish(seed);
+                world.leader.producers.clear();
+            }
+            96 | 97 if is_harsh => world.leader.records_max = random.usize(1..8),
+            98 if is_harsh => world.serve(random.bool().then_some(ErrorCode::UnknownServerError), Some(ErrorCode::UnknownServerError)),
+            99 if is_harsh && world.sender.requests_in_flight == 0 => world.sender.fail_lane(&world.tp, None, &ClientError::Closed("test")),
+            _ => (),
+        }
+    }
+    world.finish(seed);
+    let (log, fates) = (&world.leader.log, lock(&fates));
+    assert!(log.is_sorted_by(|one, next| one < next), "seed {seed}: twice or out of order: {log:?}");
+    assert_eq!(fates.len() as u64, world.pushed, "seed {seed}");
+    for (number, fate) in fates.iter() {
+        assert!(*fate == Fate::Unknown || (*fate == Fate::Stored) == log.contains(number), "seed {seed}: {number} is not {fate:?}");
+        let first = if after_failure == AfterFailure::Stop { 0 } else { *number };
+        let is_due = !is_harsh && !(first..=*number).any(|number| world.leader.refuses(number));
+        assert!(!is_due || *fate == Fate::Stored, "seed {seed}: {number} is {fate:?} for no fault of its own");
+    }
+    if after_failure == AfterFailure::Stop {
+        assert!(log.iter().copied().eq(0..log.len() as u64), "seed {seed}: a gap in {log:?}");
+    }
+}
+
+fn run_many(faults: Faults) {
+    for seed in 0..500 {
+        run(seed, faults, if seed % 4 == 0 { AfterFailure::Stop } else { AfterFailure::GoOn });
+    }
+}
+
+#[test]
+fn lost_answers_cost_no_record() {
+    run_many(Faults::LostAnswers);
+}
+
+#[test]
+fn invalid_records_cost_no_other() {
+    run_many(Faults::InvalidRecords);
+}
+
+#[test]
+fn whatever_happens_is_told_truly() {
+    run_many(Faults::All);
+}
