@@ -10,6 +10,7 @@ use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::between::Watched;
 use crate::cli_records::{check, lines, ok};
 use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
@@ -384,4 +385,45 @@ fn a_long_record_is_stored_while_input_trickles_in_behind_it() {
     });
     drop(stdin);
     assert!(child.wait().unwrap().success());
+}
+
+#[test]
+fn a_partition_that_was_added_meanwhile_takes_records() {
+    let node = node_with_topic();
+    let (child, mut stdin) = start(&node, &["-J"]);
+    writeln!(stdin, r#"{{"partition":0,"value":"a"}}"#).unwrap();
+    until_written(&node);
+    ok(&node, &["topic", "grow", "t", "+1"], b"");
+    writeln!(stdin, r#"{{"partition":1,"value":"b"}}"#).unwrap();
+    drop(stdin);
+    let (code, said) = ended(child);
+    assert_eq!(code, Some(0), "{said}");
+    check(&node, &["consume", "t", "-e", "-p", "1"], "b\n");
+}
+
+#[test]
+fn the_first_record_of_a_topic_waits_for_a_broker_as_others_do() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t", "u"], b"");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", &watched.address, "produce", "-J", "-X", "default.api.timeout.ms=2000"]);
+    let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut stdin, mut said) = (child.stdin.take().unwrap(), BufReader::new(child.stderr.take().unwrap()).lines());
+    writeln!(stdin, r#"{{"topic":"t","value":"a"}}"#).unwrap();
+    until_written(&watched.node);
+    watched.set_cut(true);
+    writeln!(stdin, r#"{{"topic":"u","value":"b"}}"#).unwrap();
+    drop(stdin);
+    assert!(said.any(|line| line.unwrap().contains("records of u wait")));
+    watched.set_cut(false);
+    assert!(child.wait().unwrap().success());
+    check(&watched.node, &["consume", "u", "-e"], "b\n");
+}
+
+#[test]
+fn input_with_a_torn_end_leaves_the_counts_told() {
+    let node = node_with_topic();
+    let output = crate::cli_records::klog(&node, &["produce", "t", "--json", "-f", "%V{big32}%v"], b"\0\0\0\x01a\0\0\0\x05b");
+    let told: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &told["records"], &told["errors"][0]["code"]), (Some(1), &1.into(), &"bad_input".into()));
 }

@@ -170,7 +170,9 @@ fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &St
     let files = match &options.input {
         Input::Stdin => {
             let unread = feed(&options.shape, &mut Source::stdin(stop)?, sink, fed, talk)?;
-            return unread.map_or(Ok(()), Err);
+            // Where there were records, the counts tell what became of them.
+            let has_records = 1 < fed.records || 0 < fed.bytes;
+            return unread.map_or(Ok(()), |error| if has_records { miss(error, options, outcome, fed) } else { Err(error) });
         }
         Input::Files(files) => files,
     };
@@ -181,19 +183,24 @@ fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &St
             Ok(mut source) => feed(&options.shape, &mut source, sink, fed, talk).with_context(name)?,
             Err(error) => Some(error.into()),
         };
-        if let Some(error) = unread.map(|error| error.context(name())) {
-            // A transaction is all of the input, or nothing.
-            if options.txn.is_some() {
-                return Err(error);
-            }
-            fed.has_missed = true;
-            outcome.miss(exit::explain(&error));
+        if let Some(error) = unread {
+            miss(error.context(name()), options, outcome, fed)?;
         }
         if fed.is_stopped || stop.asked() {
             fed.is_cut |= at + 1 < files.len();
             break;
         }
     }
+    Ok(())
+}
+
+/// The rest of a source cannot be read. What was read is stored, unless it is a transaction: that is all of the input, or nothing.
+fn miss(error: anyhow::Error, options: &Options, outcome: &Outcome, fed: &mut Fed) -> anyhow::Result<()> {
+    if options.txn.is_some() {
+        return Err(error);
+    }
+    fed.has_missed = true;
+    outcome.miss(exit::explain(&error));
     Ok(())
 }
 

@@ -182,7 +182,7 @@ impl<'a> Sink<'a> {
             }
             Err(PushError::Closed) => return Err(writer.why_closed().into()),
             Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
-                if self.writers.grow(&self.producer, tp) {
+                if self.writers.find(&self.producer, tp) {
                     return self.hand_over(parsed, number);
                 }
                 let hint = Some(FEWER_PARTITIONS).filter(|_| !std::mem::replace(&mut self.hinted, true));
@@ -239,8 +239,15 @@ impl<'a> Sink<'a> {
             (false, false) => self.check(),
         });
         let Err(error) = ended else { return Ok(()) };
+        let before = match self.committed {
+            Committed { transactions: 0, .. } => String::new(),
+            Committed { transactions, records } => {
+                format!("; committed before it: {}, {}", count_of(records, "record"), count_of(transactions, "transaction"))
+            }
+        };
         if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
-            return Err(error);
+            let failure = exit::explain(&error);
+            return Err(Failure { message: failure.message + &before, ..failure }.into());
         }
         let failure = self.outcome.doom().unwrap_or_else(|| exit::explain(&error));
         let fate = match self.is_open.then(|| self.session.wait(self.producer.abort())) {
@@ -250,12 +257,6 @@ impl<'a> Sink<'a> {
             Some(Err(error)) => {
                 let seconds = self.session.client.config().producer.transaction_timeout.as_secs();
                 format!("is not committed; the brokers abort it after {seconds} s, for they could not be told to: {error}")
-            }
-        };
-        let before = match self.committed {
-            Committed { transactions: 0, .. } => String::new(),
-            Committed { transactions, records } => {
-                format!("; committed before it: {}, {}", count_of(records, "record"), count_of(transactions, "transaction"))
             }
         };
         let message = format!("{}; transaction '{}' {fate}{before}", failure.message, txn.id);

@@ -17,6 +17,8 @@ use crate::session::Session;
 const MADE_WITHIN: Duration = Duration::from_secs(4);
 /// After so long a topic that could not be opened is looked for again: somebody may have made it.
 const AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// A topic is asked at most so often for a partition that it did not have: each record may name one.
+const PARTITIONS_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// No topic is given more partitions unasked: a larger number is more likely from the wrong column, and there is no way back.
 const GROWN_MAX: i32 = 1000;
 
@@ -30,6 +32,8 @@ pub struct Writers<'a> {
     missing: BTreeMap<String, (Instant, String)>,
     /// Topics that were made for this input, with as many partitions as the cluster gives any, and how many they were given since.
     growing: BTreeMap<TopicName, Option<i32>>,
+    /// When topics last turned out not to have a partition.
+    too_few_at: BTreeMap<TopicName, Instant>,
     /// Whether a key has chosen its partition: with more of them it would choose another.
     has_hashed: bool,
 }
@@ -44,6 +48,7 @@ impl<'a> Writers<'a> {
             named: BTreeMap::new(),
             missing: BTreeMap::new(),
             growing: BTreeMap::new(),
+            too_few_at: BTreeMap::new(),
             has_hashed: false,
         }
     }
@@ -55,7 +60,7 @@ impl<'a> Writers<'a> {
                 return Err(Failure::failed("unknown_topic", why));
             }
             let name = TopicName::new(topic).map_err(|error| exit::explain(&ClientError::from(error).into()))?;
-            let writer = self.open(producer, &name).map_err(|error| {
+            let writer = self.open_as(producer, &name, self.await_topic(&name)).map_err(|error| {
                 let failure = exit::explain(&error);
                 self.missing.insert(topic.to_owned(), (Instant::now(), failure.message.clone()));
                 failure
@@ -65,11 +70,33 @@ impl<'a> Writers<'a> {
         Ok(self.named.get_mut(topic).expect("it was there, or was put there"))
     }
 
+    /// A record that is the first of its topic waits for a broker as long as others do.
+    fn await_topic(&self, topic: &TopicName) -> Result<TopicInfo, ClientError> {
+        let (client, since) = (&self.session.client, Instant::now());
+        let limit = client.config().producer.delivery_timeout;
+        let mut told = false;
+        loop {
+            match self.session.wait(client.topic_now(topic, false)) {
+                Err(error) if error.is_retriable() && since.elapsed() < limit => {
+                    if !std::mem::replace(&mut told, true) {
+                        self.talk.warn(format!("{error}; records of {topic} wait {} s for that (delivery.timeout.ms)", limit.as_secs()));
+                    }
+                    self.session.wait(async { tokio::time::sleep(client.config().retry_backoff).await });
+                }
+                found => return found,
+            }
+        }
+    }
+
     /// A topic that is not there is made where `--create` says so, or by the cluster itself. One that makes no topics does not say so: it
     /// goes on not knowing the topic, and that is waited for only so long.
     pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
+        self.open_as(producer, topic, self.session.wait(self.session.client.topic_now(topic, false)))
+    }
+
+    fn open_as(&mut self, producer: &Producer, topic: &TopicName, found: Result<TopicInfo, ClientError>) -> anyhow::Result<TopicWriter> {
         let session = self.session;
-        let missing = match session.wait(session.client.topic_now(topic, false)) {
+        let missing = match found {
             Ok(found) => {
                 self.tell_other_than_asked(&found);
                 return Ok(session.wait(producer.topic(topic))?);
@@ -130,8 +157,23 @@ impl<'a> Writers<'a> {
         self.growing.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| (topic.clone(), None)));
     }
 
-    /// Gives a topic that was made for this input a partition that a record names. Returns whether its writers have that now.
-    pub fn grow(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
+    /// A record names a partition that the writers of its topic do not have. Returns whether they have it now.
+    pub fn find(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
+        self.grow(producer, tp) || self.has_grown(producer, tp)
+    }
+
+    /// Somebody else may have added it.
+    fn has_grown(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
+        if self.too_few_at.get(&tp.topic).is_some_and(|at| at.elapsed() < PARTITIONS_AGAIN_AFTER) {
+            return false;
+        }
+        let has = self.session.wait(async { has(&self.session.client, tp).await && producer.topic(&tp.topic).await.is_ok() });
+        self.too_few_at.extend((!has).then(|| (tp.topic.clone(), Instant::now())));
+        has
+    }
+
+    /// Gives it to a topic that was made for this input.
+    fn grow(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
         let (client, count) = (&self.session.client, tp.partition.get().saturating_add(1));
         if self.has_hashed || GROWN_MAX < count || !self.growing.contains_key(&tp.topic) {
             return false;
