@@ -229,9 +229,7 @@ fn configure(
     }
     for property in matches.get_many::<String>("property").into_iter().flatten() {
         let Some((key, value)) = property.split_once('=') else {
-            // What follows a mistyped = may be a password.
-            let key = property.split([':', ' ']).next().unwrap_or_default();
-            return Err(Failure::usage(format!("-X {key}: a property is KEY=VALUE")).into());
+            return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
         };
         client.set(key, value)?;
         if key == "bootstrap.servers" {

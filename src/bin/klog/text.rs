@@ -9,4 +9,3 @@ pub mod jsonl;
 pub mod offsets;
 pub mod row;
 pub mod time;
-pub mod yaml;

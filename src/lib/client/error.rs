@@ -196,7 +196,7 @@ pub enum ClientError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// No such property.
-    #[error("unknown property '{key}'{}", near.map(|near| format!(", did you mean '{near}'?")).unwrap_or_default())]
+    #[error("unknown property '{}'{}", crate::types::shown_key(key), near.map(|near| format!(", did you mean '{near}'?")).unwrap_or_default())]
     Unknown {
         /// As it was given.
         key: String,

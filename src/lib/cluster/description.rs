@@ -117,11 +117,7 @@ impl Description {
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Description::default());
         }
-        serde_yaml::from_str(text).map_err(|error| match (error.to_string(), error.location()) {
-            // The very first character is a place that is not told by itself.
-            (told, Some(at)) if !told.contains(" at line ") => format!("{told} at line {} column {}", at.line(), at.column()),
-            (told, _) => told,
-        })
+        serde_yaml::from_str(text).map_err(|error| config::yaml::problem(&error))
     }
 }
 

@@ -1,6 +1,8 @@
 //! Configuration: one table of keys ([`KEYS`]), how a value is checked, and which of several settings of a key holds.
 //! Must never know who reads a key, or where settings are kept.
 
+pub mod yaml;
+
 mod broker;
 mod keys;
 mod layers;
@@ -9,6 +11,7 @@ mod value;
 
 use std::collections::BTreeMap;
 
+use crate::types::shown_key;
 pub use broker::{BrokerConfig, GroupConsumerConfig};
 pub use keys::{KEYS, Key, Scope, Synonym, key, keys};
 pub use layers::{Entry, Layers, OF_ALL_NODES, Setting, Source};
@@ -22,7 +25,7 @@ pub type Settings = BTreeMap<String, String>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// No such key in that scope.
-    #[error("Unknown {} config name: {name}", scope_name(*scope))]
+    #[error("Unknown {} config name: {}", scope_name(*scope), shown_key(name))]
     Unknown {
         /// Where it was looked for.
         scope: Scope,
@@ -62,16 +65,11 @@ pub enum ConfigError {
         high: i64,
     },
     /// Not written as `key=value`.
-    #[error("'{text}' is no setting: write key=value")]
+    #[error("'{}' is no setting: write key=value", shown_key(text))]
     NoSetting {
         /// What was written.
         text: String,
     },
-}
-
-/// What follows the key may be a password.
-fn no_setting(text: &str) -> ConfigError {
-    ConfigError::NoSetting { text: text.split_once([':', ' ']).map_or_else(|| text.to_owned(), |(key, _)| format!("{key}…")) }
 }
 
 fn scope_name(scope: Scope) -> &'static str {
@@ -111,7 +109,7 @@ pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
 
 /// Reads `key=value` for a node, as `--set` gives it, and adds it to the settings.
 pub fn set(settings: &mut Settings, text: &str) -> Result<(), ConfigError> {
-    let (name, value) = text.split_once('=').ok_or_else(|| no_setting(text))?;
+    let (name, value) = text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
     let (name, value) = (name.trim(), value.trim());
     check(Scope::Broker, name, value)?;
     settings.insert(name.to_owned(), value.to_owned());

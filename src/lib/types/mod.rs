@@ -5,6 +5,7 @@ pub mod pattern;
 
 mod ids;
 mod positions;
+mod shown;
 mod time;
 mod voting;
 
@@ -16,5 +17,6 @@ pub use ids::{
     TransactionalId, Uuid,
 };
 pub use positions::{LeaderEpoch, Offset, RecordCount, Sequence};
+pub use shown::shown_key;
 pub use time::{Clock, SystemClock, Tick, WallMs};
 pub use voting::Voting;

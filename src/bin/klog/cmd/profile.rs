@@ -21,7 +21,8 @@ pub fn list(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let current = file.current.as_ref() == Some(name);
         // One that is not known may be a password's, mistyped.
         let is_secret = |key: &str| PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret());
-        let shown = |(key, value): (&String, &String)| (key.clone(), if is_secret(key) { "…".to_owned() } else { value.clone() });
+        let shown =
+            |(key, value): (&String, &String)| (klog::types::shown_key(key), if is_secret(key) { "…".to_owned() } else { value.clone() });
         let shown: BTreeMap<String, String> = profile.properties.iter().map(shown).collect();
         let properties: Vec<String> = shown.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let row = vec![

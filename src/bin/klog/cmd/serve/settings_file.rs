@@ -5,10 +5,10 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
+use klog::config::yaml;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
-use crate::text::yaml;
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
@@ -140,6 +140,7 @@ mod tests {
             ("a: 1\nb:\n", "b has no value"),
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of settings"),
+            ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
             ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
