@@ -135,7 +135,7 @@ impl Cluster {
     /// Has the others forget a node that [`Cluster::add`] has started and killed again.
     pub async fn forget(&self, id: BrokerId) -> Result<(), ClusterError> {
         // It may never have been started, or run for good already.
-        if self.state.node(id).is_ok_and(|node| node.process.is_none() || node.alive().is_some()) {
+        if self.state.node(id).ok().is_none_or(|node| node.process.is_none() || node.alive().is_some()) {
             return Ok(());
         }
         let forgetting = async {
