@@ -74,7 +74,7 @@ pub const RAFT_ENTRIES_KEPT_BYTES_MAX: usize = 256 << 10;
 /// Voters of the metadata quorum that a cluster has at least, where it has so many nodes: fewer outlive no death.
 pub const VOTERS_MIN: usize = 3;
 
-/// Callers of `/metrics` and the like that are answered at a time.
+/// Callers of `/metrics` that are answered at a time.
 pub const MONITOR_CALLS_MAX: usize = 16;
 /// The longest head of such a call, in bytes.
 pub const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;

@@ -136,7 +136,7 @@ pub async fn serve(listener: TcpListener, node: Arc<Node>) {
     }
 }
 
-/// One request, one answer. Who has not asked yet takes nobody's turn.
+/// One request, one answer. Only the page of metrics takes time and memory, and so a turn; who waits for one may have to make room.
 async fn call(mut stream: TcpStream, stranger: Stranger, turns: Arc<Semaphore>, node: Arc<Node>) -> Option<()> {
     let mut head = Vec::new();
     let asked = async {
@@ -145,17 +145,22 @@ async fn call(mut stream: TcpStream, stranger: Stranger, turns: Arc<Semaphore>, 
                 return None;
             }
         }
-        turns.acquire().await.ok()
+        Some(if asked_by(&head).1 == b"/metrics" { Some(turns.acquire().await.ok()?) } else { None })
     };
     let _turn = stranger.during(asked).await?;
     answer(stream, &head, node).await.ok()
 }
 
-async fn answer(mut stream: TcpStream, head: &[u8], node: Arc<Node>) -> std::io::Result<()> {
+/// Method and path.
+fn asked_by(head: &[u8]) -> (&[u8], &[u8]) {
     let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let mut words = line.split(|byte| *byte == b' ');
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let path = target.split(|byte| *byte == b'?').next().unwrap_or_default();
+    (method, target.split(|byte| *byte == b'?').next().unwrap_or_default())
+}
+
+async fn answer(mut stream: TcpStream, head: &[u8], node: Arc<Node>) -> std::io::Result<()> {
+    let (method, path) = asked_by(head);
     let (status, body) = match (method, path) {
         (b"GET" | b"HEAD", b"/metrics") => ("200 OK", metrics::page(&node).await),
         (b"GET" | b"HEAD", b"/healthz") => ("200 OK", "ok\n".to_owned()),
