@@ -350,3 +350,19 @@ fn a_broker_that_fails_after_the_append_costs_no_later_record() {
     assert!(code == Some(1) && said.contains("UNKNOWN_SERVER_ERROR"), "{said}");
     check(&watched.node, &["consume", "t", "-e"], "a\nb\nc\n");
 }
+
+#[test]
+fn a_target_that_did_not_tell_its_retention_at_first_is_asked_again() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "archive", "-c", "retention.ms=-1"], b"");
+    ok(&watched.node, &["topic", "create", "week"], b"");
+    ok(&watched.node, &["produce", "archive", "--timestamp", "2020-01-31T00:00Z"], b"old\n");
+    let has_failed = AtomicBool::new(false);
+    watched.answers_some(move |asked: DescribeConfigsRequest| {
+        let results = vec![ResponseResult { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() }];
+        let fails = asked.resources[0].resource_name == "week" && !has_failed.swap(true, Ordering::Relaxed);
+        fails.then(|| DescribeConfigsResponse { results, ..Default::default() })
+    });
+    let (code, said) = through(&watched, "topic copy archive week", b"");
+    assert!(code == Some(0) && said.contains("may soon delete"), "{said}");
+}

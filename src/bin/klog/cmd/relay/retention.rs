@@ -24,15 +24,15 @@ impl Retention {
         let targets: Vec<_> = new.iter().map(|(_, route)| ConfigResource::topic(route.to.as_str())).collect();
         let described = to.wait(to.client.admin().describe_configs(&targets, false)).unwrap_or_default();
         for ((source, _), (_, entries)) in new.into_iter().zip(described) {
-            self.0.insert(source.clone(), entries.ok().and_then(|entries| kept_ms(&entries)));
+            self.0.extend(entries.ok().map(|entries| (source.clone(), kept_ms(&entries))));
         }
     }
 
     /// A record of that time has gone over: warns, once for each topic, where the target takes it for expired and the source keeps more.
     pub fn check(&mut self, talk: Talk, from: Side<'_>, to: Side<'_>, oldest: WallMs) {
-        let Some(kept) = self.0.get_mut(from.1) else { return };
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
         let ask = |(session, topic): Side<'_>| kept_ms(&session.topic_settings(topic.as_str()).ok()?);
+        let kept = self.0.entry(from.1.clone()).or_insert_with(|| ask(to));
         if kept.as_mut().is_some_and(is_expired) {
             // Who follows may have asked long ago.
             *kept = ask(to);
