@@ -366,3 +366,14 @@ fn a_target_that_did_not_tell_its_retention_at_first_is_asked_again() {
     let (code, said) = through(&watched, "topic copy archive week", b"");
     assert!(code == Some(0) && said.contains("may soon delete"), "{said}");
 }
+
+#[test]
+fn a_member_ends_where_the_log_has_grown_up_to_its_position_again() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(&watched.node, &["consume", "t", "-g", "g", "-e"], b"");
+    for _start_end_and_end_again in 0..3 {
+        watched.changes(|asked: &mut ListOffsetsRequest| asked.topics[0].partitions[0].timestamp = -2);
+    }
+    assert_eq!(Following::start(&watched.node, &["t", "-g", "g", "-e"]).ended().0, Some(0));
+}

@@ -206,6 +206,13 @@ impl Plan {
         self.beyond.insert(tp, position);
     }
 
+    /// A leader has said where the log ends: it may have grown up to such a position again.
+    pub fn heard_end(&mut self, tp: &TopicPartition, end: Option<Offset>) {
+        if self.beyond.get(tp).zip(end).is_some_and(|(position, end)| *position <= end) {
+            self.beyond.remove(tp);
+        }
+    }
+
     /// Partitions in which nobody knows yet where reading begins.
     pub fn unplaced(&self) -> impl Iterator<Item = &TopicPartition> {
         self.unplaced.keys()

@@ -158,6 +158,7 @@ impl Reading<'_> {
                     let index = self.out.index(&tp);
                     self.out.passed(index, next);
                 }
+                plan.heard_end(&tp, self.consumer.end_heard(&tp));
                 plan.reached(&tp, next);
             }
             full = self.emit(count, plan, false)?;
