@@ -182,9 +182,9 @@ impl Plan {
         self.finished.contains(tp)
     }
 
-    /// The group took a partition away.
+    /// The group took a partition away. That is said twice to a member that is put out meanwhile.
     pub fn revoked(&mut self, tp: &TopicPartition) {
-        let was_open = self.has_end() && self.open.contains(tp);
+        let was_open = self.has_end() && (self.open.contains(tp) || self.unfinished.contains(tp));
         self.lost(tp);
         self.unfinished.extend(was_open.then(|| tp.clone()));
     }
@@ -332,6 +332,14 @@ mod tests {
         assert!(!plan.is_done());
         assert!(plan.reached(&tp(0), offset(5)) && plan.reached(&tp(1), offset(5)));
         assert!(plan.is_done());
+    }
+
+    #[test]
+    fn what_is_taken_away_twice_stays_unfinished() {
+        let mut plan = Plan { to: Some(BTreeMap::from([(tp(0), offset(5))])), in_group: true, ..Plan::default() };
+        plan.assigned(&tp(0), Position::Earliest);
+        (0..2).for_each(|_| plan.revoked(&tp(0)));
+        assert_eq!(plan.unfinished().len(), 1);
     }
 
     #[test]
