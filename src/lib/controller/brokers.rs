@@ -58,7 +58,10 @@ pub(super) fn register(
     if !is_clean {
         let is_old_copy = matches!(registration.logs, Logs::Whole(of) if now.is_some_and(|now| Some(of) < now.served_epoch));
         Electorate::new(image, rules).without(id).sweep(image, records, |partition| {
-            if registration.logs == Logs::Gone || (is_old_copy && 1 < partition.replicas.len()) {
+            if registration.logs == Logs::Gone {
+                return emptied(partition, id).map(|next| next.baring(id));
+            }
+            if is_old_copy && 1 < partition.replicas.len() {
                 return emptied(partition, id);
             }
             (partition.isr.contains(&id) || partition.elr.contains(&id)).then(|| Next::of(partition).losing(id))

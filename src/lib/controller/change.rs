@@ -8,7 +8,7 @@
 //! | who leads now, though it is shutting down | in sync and alive: nobody else can |
 //! | the first of the replicas that is in the ELR and active | it is the ISR alone then |
 //! | the last known leader, or the one to whom it gave way | ISR and ELR are empty; it recovers |
-//! | the first of the replicas that is active, and has lost nothing if there is such a one | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
+//! | the first of the replicas that is active, of those that have lost least | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use crate::types::{BrokerId, PartitionIndex};
 
 use super::command::Resource;
 use super::decide::Rules;
-use super::image::{Broker, ClusterImage, Partition, Topic};
+use super::image::{Broker, ClusterImage, Loss, Partition, Topic};
 use super::record::Record;
 
 static NONE: Settings = Settings::new();
@@ -170,14 +170,22 @@ impl<'a> Next<'a> {
         self.losing(id)
     }
 
-    /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: the one that
-    /// was in sync longest leads in its place, unless all of them are known to have lost records too.
+    /// The node holds nothing. That stays known for as long as there is no leader to copy from.
+    pub(super) fn baring(mut self, id: BrokerId) -> Next<'a> {
+        if !self.to.bare.contains(&id) {
+            self.to.bare.push(id);
+        }
+        self.forgetting(id)
+    }
+
+    /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: the best of
+    /// them leads in its place, unless all of them are known to hold nothing too.
     pub(super) fn giving_way(mut self, id: BrokerId) -> Next<'a> {
         if self.to.last_known_elr.contains(&id) {
             let Some(heir) = self.heirs().find(|other| *other != id) else { return self };
-            self.to.last_known_elr = vec![heir];
+            self.name_heir(heir);
         }
-        self.forgetting(id)
+        self.baring(id)
     }
 
     /// The node holds nothing, and has waited in vain for the one to whom the last leader gave way: the best of those that are there leads.
@@ -195,9 +203,10 @@ impl<'a> Next<'a> {
         self.to.last_known_elr = vec![id];
     }
 
-    /// The replicas that are not known to have lost records, those first that were in sync last.
+    /// The replicas that may hold records: first those that are not known to have lost any, and among equals those that were in sync last.
     fn heirs(&self) -> impl Iterator<Item = BrokerId> {
-        self.by_last_in_sync().filter(|id| !self.to.emptied.contains(id))
+        let those = |loss| self.by_last_in_sync().filter(move |id| self.to.loss_of(*id) == loss);
+        those(Loss::None).chain(those(Loss::Some))
     }
 
     fn by_last_in_sync(&self) -> impl Iterator<Item = BrokerId> {
@@ -240,6 +249,7 @@ impl<'a> Next<'a> {
         self.settle_leader(electorate, rules);
         let Next { now, mut to, .. } = self;
         to.emptied.retain(|id| !to.isr.contains(id) && to.replicas.contains(id));
+        to.bare.retain(|id| to.leader.is_none() && to.emptied.contains(id));
         to.left = now.isr.iter().chain(&now.left).copied().filter(|id| !to.isr.contains(id) && to.replicas.contains(id)).collect();
         // What a replica that leaves says of its log must not count for the one that it may begin anew (Kafka's `PartitionChangeBuilder`).
         if to.leader != now.leader || !now.replicas.iter().all(|id| to.replicas.contains(id)) {
@@ -316,14 +326,17 @@ impl<'a> Next<'a> {
         }
         let is_known = |id: &BrokerId| to.last_known_elr.contains(id) && electorate.active.contains(id);
         let last_known = first(&is_known).filter(|_| to.isr.is_empty() && to.elr.is_empty());
-        let unharmed = || first(&|id| electorate.active.contains(id) && !to.emptied.contains(id));
-        let anybody = || unharmed().or_else(|| first(&|id| electorate.active.contains(id))).filter(|_| self.unclean || rules.unclean);
+        let active = to.replicas.iter().copied().filter(|id| electorate.active.contains(id));
+        let anybody = || active.min_by_key(|id| to.loss_of(*id)).filter(|_| self.unclean || rules.unclean);
         to.leader = last_known.or_else(anybody);
         if let Some(leader) = to.leader {
             to.isr = vec![leader];
             to.elr.clear();
             to.last_known_elr.clear();
-            to.emptied.clear();
+            // The last leader goes on with the log that the others have lost records of. Any other begins a history of its own.
+            if last_known.is_none() || self.now.heir().is_some() {
+                to.emptied.clear();
+            }
             to.recovering = true;
         }
     }

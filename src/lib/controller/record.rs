@@ -143,7 +143,7 @@ message! {
         topic: Uuid => 0.., index: i32 => 0.., replicas: Vec<i32> => 0.., isr: Vec<i32> => 0.., leader: i32 => 0..; default -1,
         leader_epoch: i32 => 0.., partition_epoch: i32 => 0..,
         elr: Vec<i32> => 0..; tag 0, last_known_elr: Vec<i32> => 0..; tag 1, adding: Vec<i32> => 0..; tag 2, removing: Vec<i32> => 0..; tag 3,
-        recovering: bool => 0..; tag 4, emptied: Vec<i32> => 0..; tag 5, left: Vec<i32> => 0..; tag 6,
+        recovering: bool => 0..; tag 4, emptied: Vec<i32> => 0..; tag 5, left: Vec<i32> => 0..; tag 6, bare: Vec<i32> => 0..; tag 7,
     }
     RemoveTopicBody { id: Uuid => 0.. }
     TopicSettingBody { topic: Uuid => 0.., name: String => 0.., value: Option<String> => 0..; null 0.. }
@@ -317,6 +317,7 @@ fn partition_body(topic: TopicId, index: PartitionIndex, partition: &Partition) 
         elr: numbers(&partition.elr),
         last_known_elr: numbers(&partition.last_known_elr),
         emptied: numbers(&partition.emptied),
+        bare: numbers(&partition.bare),
         left: numbers(&partition.left),
         adding: numbers(&partition.adding),
         removing: numbers(&partition.removing),
@@ -332,6 +333,7 @@ fn partition(body: PartitionBody) -> Result<Record, RecordError> {
         elr: ids(body.elr)?,
         last_known_elr: ids(body.last_known_elr)?,
         emptied: ids(body.emptied)?,
+        bare: ids(body.bare)?,
         left: ids(body.left)?,
         adding: ids(body.adding)?,
         removing: ids(body.removing)?,
@@ -463,6 +465,7 @@ mod tests {
             elr: vec![five[0]],
             last_known_elr: vec![five[1]],
             emptied: vec![five[2]],
+            bare: vec![five[2]],
             left: vec![five[3]],
             adding: vec![five[2], five[3]],
             removing: vec![five[4]],

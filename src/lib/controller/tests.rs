@@ -169,6 +169,7 @@ fn shown_partition(partition: &Partition) -> String {
         ("elr", &partition.elr),
         ("last", &partition.last_known_elr),
         ("emptied", &partition.emptied),
+        ("bare", &partition.bare),
         ("adding", &partition.adding),
         ("removing", &partition.removing),
     ];
