@@ -1,24 +1,21 @@
 //! The batches of one segment, and what lies between them that is none. Reads in pieces, so that a file which grows or shrinks
 //! meanwhile is an error and no more.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::types::limits;
-use crate::wire::records::{BatchHeader, BatchView, Compression, Record, RecordError, ends_amid_field, is_old_message};
+use crate::wire::records::{
+    BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record, RecordError, Suspect, ends_amid_field, is_old_message,
+};
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Where the length of a batch is. It counts the bytes behind it.
-const LENGTH_AT: Range<usize> = 8..12;
-/// Where the magic byte of a batch is.
-const MAGIC_AT: usize = 16;
 const MAGIC: u8 = 2;
-/// The header of a batch.
-const HEADER_BYTES: usize = 61;
 /// How far a segment's last offset can be from its first.
 const OFFSETS_MAX: i64 = i32::MAX as i64;
 
@@ -173,7 +170,7 @@ fn next_base(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<O
 /// The batch that begins there, or why none does.
 fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Result<BatchView<'_>, String>> {
     let left = bytes.file_len - position;
-    let header = match BatchHeader::read(bytes.at(position, HEADER_BYTES)?) {
+    let header = match BatchHeader::read(bytes.at(position, HEADER_LEN)?) {
         Ok(header) => header,
         Err(error) => return Ok(Err(error.to_string())),
     };
@@ -197,7 +194,7 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
     if let Some(end) = proven_end(bytes, position, first)? {
         return first_batch_from(bytes, end, last_offset);
     }
-    let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_BYTES)?) else { return Ok(Some(first)) };
+    let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_LEN)?) else { return Ok(Some(first)) };
     let said_end = position + damaged.total_len() as u64;
     let follows = |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
     if first < said_end && said_end < bytes.file_len && batch_at(bytes, said_end, last_offset)?.is_ok_and(|next| follows(next.header())) {
@@ -210,12 +207,12 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
         return Ok(Some(first));
     }
     let before = bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
-    if !ends_amid_field(before.get(HEADER_BYTES..).unwrap_or_default(), damaged.records_count) {
+    if !ends_amid_field(before.get(HEADER_LEN..).unwrap_or_default(), damaged.records_count) {
         return Ok(Some(first));
     }
     let mut found = Some(first);
     while let Some(place) = found.filter(|place| *place < said_end) {
-        let next = BatchHeader::read(bytes.at(place, HEADER_BYTES)?).map_err(io::Error::other)?;
+        let next = BatchHeader::read(bytes.at(place, HEADER_LEN)?).map_err(io::Error::other)?;
         if follows(&next) {
             break;
         }
@@ -227,22 +224,34 @@ fn next_batch(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<
 /// Where the batch at `position` ends, if that is behind `inner` and its checksum is right: the damage is then in its offset, in its magic byte, or
 /// in one bit of its length.
 fn proven_end(bytes: &mut Bytes, position: u64, inner: u64) -> io::Result<Option<u64>> {
-    let Some(said) = bytes.at(position + LENGTH_AT.start as u64, LENGTH_AT.len())?.first_chunk().copied() else { return Ok(None) };
-    let said = u32::from_be_bytes(said);
-    for length in std::iter::once(said).chain((0..u32::BITS).map(|bit| said ^ (1 << bit))) {
-        let end = position + LENGTH_AT.end as u64 + u64::from(length);
-        if end <= inner + HEADER_BYTES as u64 || bytes.file_len < end {
+    let header = bytes.at(position, HEADER_LEN)?;
+    let (Some(mut suspect), damaged) = (Suspect::new(header), BatchHeader::read(header)) else { return Ok(None) };
+    let end_by = |length: u32| position + PREFIX_LEN as u64 + u64::from(length);
+    // Most damage is in the records, and the next batch begins where it should.
+    let said_end = end_by(suspect.said_len);
+    if said_end <= inner
+        && let (Ok(damaged), Ok(next)) = (damaged, BatchHeader::read(bytes.at(said_end, HEADER_LEN)?))
+        && damaged.last_offset().checked_add(1) == Some(next.base_offset)
+    {
+        return Ok(None);
+    }
+    let ends: BTreeSet<u64> = (0..u32::BITS).map(|bit| end_by(suspect.said_len ^ (1 << bit))).chain([said_end]).collect();
+    let mut read_to = position + HEADER_LEN as u64;
+    for end in ends {
+        if end <= inner + HEADER_LEN as u64 || bytes.file_len < end {
             continue;
         }
         // Most of these lengths lead amid records, and some are long: that is seen without reading all up to there.
-        let behind = bytes.at(end, HEADER_BYTES)?;
-        if BatchHeader::read(behind).is_err() && behind.iter().any(|byte| *byte != 0) {
+        let behind = bytes.at(end, HEADER_LEN)?;
+        if behind.len() == HEADER_LEN && BatchHeader::read(behind).is_err() && behind.iter().any(|byte| *byte != 0) {
             continue;
         }
-        let mut mended = bytes.at(position, usize::try_from(end - position).map_err(io::Error::other)?)?.to_vec();
-        mended[LENGTH_AT].copy_from_slice(&length.to_be_bytes());
-        mended[MAGIC_AT] = MAGIC;
-        if BatchView::first(&mended).is_ok_and(|view| view.check_crc().is_ok()) {
+        while read_to < end {
+            let piece = bytes.at(read_to, CHUNK_BYTES.min(usize::try_from(end - read_to).unwrap_or(usize::MAX)))?;
+            suspect.read(piece);
+            read_to += piece.len() as u64;
+        }
+        if suspect.is_whole() {
             return Ok(Some(end));
         }
     }
@@ -255,8 +264,8 @@ fn stands_before_lower(bytes: &mut Bytes, first: u64, end: u64, damaged: &BatchH
     if bytes.file_len <= end {
         return Ok(false);
     }
-    let Ok(inner) = BatchHeader::read(bytes.at(first, HEADER_BYTES)?) else { return Ok(false) };
-    let behind = BatchHeader::read(bytes.at(end, HEADER_BYTES)?);
+    let Ok(inner) = BatchHeader::read(bytes.at(first, HEADER_LEN)?) else { return Ok(false) };
+    let behind = BatchHeader::read(bytes.at(end, HEADER_LEN)?);
     Ok(behind.is_ok_and(|behind| damaged.last_offset() < behind.base_offset && behind.base_offset <= inner.last_offset()))
 }
 
@@ -267,7 +276,7 @@ fn batches_reach(bytes: &mut Bytes, first: u64, end: u64, last_offset: i64) -> i
         let mut behind = place;
         // Damaged ones count too, as far as they say how long they are.
         while behind < end
-            && let Ok(header) = BatchHeader::read(bytes.at(behind, HEADER_BYTES)?)
+            && let Ok(header) = BatchHeader::read(bytes.at(behind, HEADER_LEN)?)
         {
             behind += header.total_len() as u64;
         }
@@ -281,7 +290,7 @@ fn batches_reach(bytes: &mut Bytes, first: u64, end: u64, last_offset: i64) -> i
 
 /// Where the first whole batch from there on begins.
 fn first_batch_from(bytes: &mut Bytes, mut from: u64, last_offset: i64) -> io::Result<Option<u64>> {
-    while from + (HEADER_BYTES as u64) <= bytes.file_len {
+    while from + (HEADER_LEN as u64) <= bytes.file_len {
         let window = bytes.at(from, CHUNK_BYTES)?;
         let places: Vec<u64> = memchr::memchr_iter(MAGIC, window.get(MAGIC_AT..).unwrap_or_default()).map(|at| from + at as u64).collect();
         let step = window.len().saturating_sub(MAGIC_AT).max(1) as u64;
@@ -382,7 +391,7 @@ mod tests {
     fn whole_batches_behind_damage_are_found() {
         let (a, b, c) = (batch(0, "a"), batch(1, "b"), batch(2, "c"));
         let mut bad = b.clone();
-        bad[HEADER_BYTES] ^= 1;
+        bad[HEADER_LEN] ^= 1;
         let bad_len = format!("damage {}", bad.len());
         check(&[], &[]);
         check(&[&a, &b, &c], &["batch 0", "batch 1", "batch 2"]);
@@ -416,13 +425,13 @@ mod tests {
         check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
         check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
         // Its records lead nowhere, or seem packed; its length leads to a later batch.
-        for at in [HEADER_BYTES, 22] {
+        for at in [HEADER_LEN, 22] {
             let mut damaged = outer.clone();
             damaged[at] ^= 1;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
             check(&[&a, &damaged, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len()), "batch 3"]);
             let mut next = c.clone();
-            next[HEADER_BYTES] ^= 1;
+            next[HEADER_LEN] ^= 1;
             check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
         }
     }
@@ -431,11 +440,12 @@ mod tests {
     fn nor_is_it_whichever_bit_of_the_length_or_the_magic_byte_is_wrong() {
         let (a, c) = (batch(0, "a"), batch(2, "c"));
         let outer = batch(1, [batch(5000, "inner"), batch(5001, "inner")].concat());
-        for (at, bit) in LENGTH_AT.chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+        for (at, bit) in (8..PREFIX_LEN).chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
             let mut damaged = outer.clone();
             damaged[at] ^= 1 << bit;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
             check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
+            check(&[&a, &damaged, &c[..30]], &["batch 0", &format!("damage {} at end", outer.len() + 30)]);
             check(&[&a, &damaged, &[0; 500]], &["batch 0", &format!("damage {} at end", outer.len() + 500)]);
         }
     }
@@ -446,7 +456,7 @@ mod tests {
         long[9] ^= 1;
         let long_len = format!("damage {}", long.len());
         check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
-        long[HEADER_BYTES] ^= 1;
+        long[HEADER_LEN] ^= 1;
         check(&[&a, &long, &batch(2, "c")], &["batch 0", &long_len, "batch 2"]);
     }
 
@@ -458,7 +468,7 @@ mod tests {
             let said = u32::try_from(long.len() + c.len() - 12).expect("small");
             long[8..12].copy_from_slice(&said.to_be_bytes());
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
-            long[HEADER_BYTES] ^= 1;
+            long[HEADER_LEN] ^= 1;
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");
             long[10] ^= 1;
             assert_eq!(pieces(&[&a, &long, &c, behind])[2], "batch 7");

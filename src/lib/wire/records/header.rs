@@ -9,9 +9,11 @@ pub const HEADER_LEN: usize = 61;
 /// Bytes that the length field does not count: the base offset and itself.
 pub const PREFIX_LEN: usize = 12;
 
+/// Where the magic byte of a batch is.
+pub const MAGIC_AT: usize = 16;
+
 const LENGTH_AT: usize = 8;
 const EPOCH_AT: usize = 12;
-const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
 const LAST_DELTA_AT: usize = 23;
@@ -216,6 +218,34 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> Result<[u8; N], RecordError
 /// CRC-32C of a batch, as its header should have it.
 pub(super) fn crc_of(batch: &[u8]) -> u32 {
     crc32c(batch.get(ATTRIBUTES_AT..).unwrap_or(&[]))
+}
+
+/// A batch whose length may be wrong, read in pieces until its checksum is right.
+pub struct Suspect {
+    /// What it says follows the first [`PREFIX_LEN`] bytes.
+    pub said_len: u32,
+    said_crc: u32,
+    digest: crc_fast::Digest,
+}
+
+impl Suspect {
+    /// Of its first [`HEADER_LEN`] bytes, whatever they hold; `None` where there are fewer.
+    pub fn new(bytes: &[u8]) -> Option<Suspect> {
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        digest.update(bytes.get(ATTRIBUTES_AT..HEADER_LEN)?);
+        let number = |at| field(bytes, at).ok().map(u32::from_be_bytes);
+        Some(Suspect { said_len: number(LENGTH_AT)?, said_crc: number(CRC_AT)?, digest })
+    }
+
+    /// Takes the next bytes.
+    pub fn read(&mut self, bytes: &[u8]) {
+        self.digest.update(bytes);
+    }
+
+    /// Whether the checksum is right for a batch that ends here.
+    pub fn is_whole(&self) -> bool {
+        self.digest.finalize() == u64::from(self.said_crc)
+    }
 }
 
 /// One whole batch whose header is changed in place.

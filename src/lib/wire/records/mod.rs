@@ -35,7 +35,7 @@ pub use batch::{BatchView, Batches, Unpacked, split_batches};
 pub use builder::{BatchBuilder, BatchFull, BatchOptions, ProducerStamp};
 pub use compression::{Compression, compress, decompress};
 pub use control::{ControlType, control_batch};
-pub use header::{Attributes, BatchHeader, BatchMut, HEADER_LEN, PREFIX_LEN, TimestampType};
+pub use header::{Attributes, BatchHeader, BatchMut, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Suspect, TimestampType};
 pub use old::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_amid_field};
 pub use skim::Skimmed;
