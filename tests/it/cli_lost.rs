@@ -363,7 +363,7 @@ fn a_target_that_did_not_tell_its_retention_at_first_is_asked_again() {
         let fails = asked.resources[0].resource_name == "week" && !has_failed.swap(true, Ordering::Relaxed);
         fails.then(|| DescribeConfigsResponse { results, ..Default::default() })
     });
-    let (code, said) = through(&watched, "topic copy archive week", b"");
+    let (code, said) = through(&watched, "topic copy archive week --append", b"");
     assert!(code == Some(0) && said.contains("may soon delete"), "{said}");
 }
 

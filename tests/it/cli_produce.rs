@@ -421,9 +421,10 @@ fn the_first_record_of_a_topic_waits_for_a_broker_as_others_do() {
 }
 
 #[test]
-fn input_with_a_torn_end_leaves_the_counts_told() {
+fn input_that_cannot_be_read_on_leaves_the_counts_told() {
     let node = node_with_topic();
-    let output = crate::cli_records::klog(&node, &["produce", "t", "--json", "-f", "%V{big32}%v"], b"\0\0\0\x01a\0\0\0\x05b");
+    let output = crate::cli_records::klog(&node, &["produce", "t", "--json", "-f", "%V %v"], b"1 ax b");
     let told: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((output.status.code(), &told["records"], &told["errors"][0]["code"]), (Some(1), &1.into(), &"bad_input".into()));
+    assert_eq!(told["bytes"], 3);
 }

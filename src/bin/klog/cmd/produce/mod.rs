@@ -238,6 +238,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 Err(BadInput { reason, consumed }) => {
                     fed.records += 1;
                     let Some(consumed) = consumed else {
+                        fed.bytes += taken as u64;
                         let message = format!("record {}: {reason}; nothing after it was read, for its end is not known", fed.records);
                         return Ok(Some(Failure::failed("bad_input", message).into()));
                     };
