@@ -171,8 +171,7 @@ fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &St
         Input::Stdin => {
             let unread = feed(&options.shape, &mut Source::stdin(stop)?, sink, fed, talk)?;
             // Where there were records, the counts tell what became of them.
-            let has_records = 1 < fed.records || 0 < fed.bytes;
-            return unread.map_or(Ok(()), |error| if has_records { miss(error, options, outcome, fed) } else { Err(error) });
+            return unread.map_or(Ok(()), |error| if 0 < fed.bytes { miss(error, options, outcome, fed) } else { Err(error) });
         }
         Input::Files(files) => files,
     };
