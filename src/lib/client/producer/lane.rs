@@ -132,6 +132,11 @@ impl Lane {
         self.held || self.in_flight.iter().any(|other| is_before(*other, sequence))
     }
 
+    /// Whether a batch before this sequence was given up, and the gap is not closed yet.
+    pub(super) fn has_gap_before(&self, sequence: Sequence) -> bool {
+        self.resequence_from.is_some_and(|gap| is_before(gap, sequence))
+    }
+
     /// Whether a batch before this sequence has no outcome yet.
     pub(super) fn has_before(&self, sequence: Sequence) -> bool {
         self.again().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| is_before(other, sequence))
@@ -236,6 +241,7 @@ impl Lane {
         let is_old = |batch: &Batch| before.is_none_or(|before| batch.opened <= before);
         let (old, kept) = std::mem::take(&mut self.again).into_iter().partition(is_old);
         self.again = kept;
+        self.known_as = None;
         self.failing_since.take_if(|_| self.again.is_empty());
         Vec::from(old)
     }

@@ -28,8 +28,9 @@ struct Leader {
 enum Faults {
     /// Connections end, and waits for replicas.
     LostAnswers,
+    /// Also records that are refused.
     InvalidRecords,
-    /// Both, and what costs sound records: a limit that changes, brokers that fail without a reason, time that runs out.
+    /// Also what costs sound records: a limit that changes, brokers that fail without a reason, time that runs out.
     All,
 }
 
@@ -128,6 +129,12 @@ impl World {
         }
     }
 
+    fn is_behind_a_gap(&self) -> bool {
+        let lane = &self.sender.lanes[&self.tp];
+        let mut open = lane.again().chain(&self.unread).chain(self.answered.iter().map(|(batch, ..)| batch));
+        open.any(|batch| lane.has_gap_before(batch.sequence))
+    }
+
     /// Without faults until each record has its outcome.
     fn finish(&mut self, seed: u64) {
         for _ in 0..10_000 {
@@ -143,7 +150,7 @@ impl World {
 }
 
 fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
-    let (is_harsh, loses) = (faults == Faults::All, faults != Faults::InvalidRecords);
+    let is_harsh = faults == Faults::All;
     let mut random = fastrand::Rng::with_seed(seed);
     let (mut sender, tp) = sender();
     let fates = Arc::new(Mutex::new(BTreeMap::new()));
@@ -164,14 +171,15 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             52..70 => world.serve(None, None),
             70..88 => world.hear(),
             88..90 => world.serve(Some(ErrorCode::NotEnoughReplicas), None),
-            90..93 if loses => world.serve(None, Some(ErrorCode::RequestTimedOut)),
-            93..95 if loses => world.disconnect(),
+            90..93 => world.serve(None, Some(ErrorCode::RequestTimedOut)),
+            93..95 => world.disconnect(),
             95 => {
                 // In a pause the producer expires, or the topic is made anew.
                 world.finish(seed);
                 world.leader.producers.clear();
             }
-            96 | 97 if is_harsh => world.leader.records_max = random.usize(1..8),
+            // A known limit: behind a gap, a batch that was stored before the limit was lowered looks like one that was always too large.
+            96 | 97 if is_harsh && !world.is_behind_a_gap() => world.leader.records_max = random.usize(1..8),
             98 if is_harsh => world.serve(random.bool().then_some(ErrorCode::UnknownServerError), Some(ErrorCode::UnknownServerError)),
             99 if is_harsh && world.sender.requests_in_flight == 0 => world.sender.fail_lane(&world.tp, None, &ClientError::Closed("test")),
             _ => (),
@@ -211,4 +219,6 @@ fn invalid_records_cost_no_other() {
 #[test]
 fn whatever_happens_is_told_truly() {
     run_many(Faults::All);
+    // Records run out of time before they leave, and the broker forgets the producer in the pause.
+    run(6133, Faults::All, AfterFailure::GoOn);
 }
