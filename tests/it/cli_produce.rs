@@ -394,10 +394,11 @@ fn a_partition_that_was_added_meanwhile_takes_records() {
     writeln!(stdin, r#"{{"partition":0,"value":"a"}}"#).unwrap();
     until_written(&node);
     ok(&node, &["topic", "grow", "t", "+1"], b"");
+    writeln!(stdin, r#"{{"partition":7,"value":"nowhere"}}"#).unwrap();
     writeln!(stdin, r#"{{"partition":1,"value":"b"}}"#).unwrap();
     drop(stdin);
     let (code, said) = ended(child);
-    assert_eq!(code, Some(0), "{said}");
+    assert!(code == Some(1) && said.contains(", 1 not stored"), "{said}");
     check(&node, &["consume", "t", "-e", "-p", "1"], "b\n");
 }
 

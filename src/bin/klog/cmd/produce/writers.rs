@@ -34,6 +34,8 @@ pub struct Writers<'a> {
     growing: BTreeMap<TopicName, Option<i32>>,
     /// When topics last turned out not to have a partition.
     too_few_at: BTreeMap<TopicName, Instant>,
+    /// Since when questions about topics get no answer.
+    unanswered_since: Option<Instant>,
     /// Whether a key has chosen its partition: with more of them it would choose another.
     has_hashed: bool,
 }
@@ -49,6 +51,7 @@ impl<'a> Writers<'a> {
             missing: BTreeMap::new(),
             growing: BTreeMap::new(),
             too_few_at: BTreeMap::new(),
+            unanswered_since: None,
             has_hashed: false,
         }
     }
@@ -60,7 +63,8 @@ impl<'a> Writers<'a> {
                 return Err(Failure::failed("unknown_topic", why));
             }
             let name = TopicName::new(topic).map_err(|error| exit::explain(&ClientError::from(error).into()))?;
-            let writer = self.open_as(producer, &name, self.await_topic(&name)).map_err(|error| {
+            let found = self.await_topic(&name);
+            let writer = self.open_as(producer, &name, found).map_err(|error| {
                 let failure = exit::explain(&error);
                 self.missing.insert(topic.to_owned(), (Instant::now(), failure.message.clone()));
                 failure
@@ -70,21 +74,25 @@ impl<'a> Writers<'a> {
         Ok(self.named.get_mut(topic).expect("it was there, or was put there"))
     }
 
-    /// A record that is the first of its topic waits for a broker as long as others do.
-    fn await_topic(&self, topic: &TopicName) -> Result<TopicInfo, ClientError> {
-        let (client, since) = (&self.session.client, Instant::now());
+    /// A record that needs news of its topic waits for a broker as long as others do. That time runs once for all of them.
+    fn await_topic(&mut self, topic: &TopicName) -> Result<TopicInfo, ClientError> {
+        let client = &self.session.client;
         let limit = client.config().producer.delivery_timeout;
-        let mut told = false;
         loop {
-            match self.session.wait(client.topic_now(topic, false)) {
-                Err(error) if error.is_retriable() && since.elapsed() < limit => {
-                    if !std::mem::replace(&mut told, true) {
-                        self.talk.warn(format!("{error}; records of {topic} wait {} s for that (delivery.timeout.ms)", limit.as_secs()));
-                    }
-                    self.session.wait(async { tokio::time::sleep(client.config().retry_backoff).await });
-                }
-                found => return found,
+            let asked_at = Instant::now();
+            let found = self.session.wait(client.topic_now(topic, false));
+            let Some(error) = found.as_ref().err().filter(|error| error.is_retriable()) else {
+                self.unanswered_since = None;
+                return found;
+            };
+            let since = self.unanswered_since.get_or_insert_with(|| {
+                self.talk.warn(format!("{error}; records of {topic} wait {} s for that (delivery.timeout.ms)", limit.as_secs()));
+                asked_at
+            });
+            if limit <= since.elapsed() {
+                return found;
             }
+            self.session.wait(async { tokio::time::sleep(client.config().retry_backoff).await });
         }
     }
 
@@ -167,7 +175,9 @@ impl<'a> Writers<'a> {
         if self.too_few_at.get(&tp.topic).is_some_and(|at| at.elapsed() < PARTITIONS_AGAIN_AFTER) {
             return false;
         }
-        let has = self.session.wait(async { has(&self.session.client, tp).await && producer.topic(&tp.topic).await.is_ok() });
+        // Writers hear of the partitions that there are, also where this one is none of them.
+        let found = self.await_topic(&tp.topic).ok().filter(|_| self.session.wait(producer.topic(&tp.topic)).is_ok());
+        let has = found.is_some_and(|topic| topic.partition(tp.partition).is_some());
         self.too_few_at.extend((!has).then(|| (tp.topic.clone(), Instant::now())));
         has
     }
