@@ -231,7 +231,7 @@ fn proven_end(bytes: &mut Bytes, position: u64, inner: u64) -> io::Result<Option
     let said_end = end_by(suspect.said_len);
     if said_end <= inner
         && let (Ok(damaged), Ok(next)) = (damaged, BatchHeader::read(bytes.at(said_end, HEADER_LEN)?))
-        && damaged.last_offset().checked_add(1) == Some(next.base_offset)
+        && damaged.last_offset() < next.base_offset
     {
         return Ok(None);
     }
