@@ -7,8 +7,9 @@ pub fn problem(error: &serde_yaml::Error) -> String {
     if let Some(((before, _), (_, expected))) = told.split_once("invalid type: string \"").zip(told.rsplit_once("\", expected ")) {
         told = format!("{before}found a text, expected {expected}");
     }
-    let mut ends = told.match_indices("password").map(|(at, word)| at + word.len());
-    if let Some(end) = ends.find(|end| told[*end..].starts_with(['=', ':']) && !told[*end..].starts_with(": ")) {
+    let is_value = |rest: &str| rest.trim_start().starts_with('=') || (rest.starts_with(':') && !rest.starts_with(": "));
+    let key_end = told.to_ascii_lowercase().match_indices("password").map(|(at, word)| at + word.len()).find(|end| is_value(&told[*end..]));
+    if let Some(end) = key_end {
         told = format!("{}…: write a colon and a space between key and value", &told[..end]);
     }
     match error.location() {

@@ -141,6 +141,7 @@ mod tests {
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of settings"),
             ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
+            ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
             ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
