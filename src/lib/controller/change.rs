@@ -18,7 +18,7 @@ use crate::types::{BrokerId, PartitionIndex};
 
 use super::command::Resource;
 use super::decide::Rules;
-use super::image::{Broker, ClusterImage, Loss, Partition, Topic};
+use super::image::{Broker, ClusterImage, Partition, Topic};
 use super::record::Record;
 
 static NONE: Settings = Settings::new();
@@ -165,7 +165,7 @@ impl<'a> Next<'a> {
     /// The node is known to have lost committed records, and is not to lead as the last that did.
     pub(super) fn forgetting(mut self, id: BrokerId) -> Next<'a> {
         if !self.to.emptied.contains(&id) {
-            self.to.emptied.push(id);
+            self.to.emptied.insert(0, id);
         }
         self.losing(id)
     }
@@ -175,7 +175,9 @@ impl<'a> Next<'a> {
         if !self.to.bare.contains(&id) {
             self.to.bare.push(id);
         }
-        self.forgetting(id)
+        self.to.emptied.retain(|other| *other != id);
+        self.to.emptied.push(id);
+        self.losing(id)
     }
 
     /// The node holds nothing. Where it was to lead as the last that did, it would have the others throw away what they have: the best of
@@ -203,10 +205,10 @@ impl<'a> Next<'a> {
         self.to.last_known_elr = vec![id];
     }
 
-    /// The replicas that may hold records: first those that are not known to have lost any, and among equals those that were in sync last.
+    /// The replicas that may hold records: those that are not known to have lost any, by who was in sync last, and then the others.
     fn heirs(&self) -> impl Iterator<Item = BrokerId> {
-        let those = |loss| self.by_last_in_sync().filter(move |id| self.to.loss_of(*id) == loss);
-        those(Loss::None).chain(those(Loss::Some))
+        let unharmed = self.by_last_in_sync().filter(|id| !self.to.emptied.contains(id));
+        unharmed.chain(self.to.emptied.iter().copied().filter(|id| self.to.replicas.contains(id) && !self.to.bare.contains(id)))
     }
 
     fn by_last_in_sync(&self) -> impl Iterator<Item = BrokerId> {
@@ -327,7 +329,7 @@ impl<'a> Next<'a> {
         let is_known = |id: &BrokerId| to.last_known_elr.contains(id) && electorate.active.contains(id);
         let last_known = first(&is_known).filter(|_| to.isr.is_empty() && to.elr.is_empty());
         let active = to.replicas.iter().copied().filter(|id| electorate.active.contains(id));
-        let anybody = || active.min_by_key(|id| to.loss_of(*id)).filter(|_| self.unclean || rules.unclean);
+        let anybody = || active.min_by_key(|id| to.emptied.iter().position(|other| other == id)).filter(|_| self.unclean || rules.unclean);
         to.leader = last_known.or_else(anybody);
         if let Some(leader) = to.leader {
             to.isr = vec![leader];

@@ -62,7 +62,7 @@ pub struct Partition {
     /// Those that were in the ISR and are not, the last to go first.
     pub left: Vec<BrokerId>,
     /// Those that have lost committed records since they were in sync, and since a leader was last taken that may lack some: an
-    /// unclean election takes them last.
+    /// unclean election takes them last. The best first: those that lack some, then those that had none, by how long they may have copied since.
     pub emptied: Vec<BrokerId>,
     /// Those of them that hold nothing at all, and have had no leader to copy from since.
     pub bare: Vec<BrokerId>,
@@ -80,23 +80,7 @@ pub struct Partition {
     pub partition_epoch: i32,
 }
 
-/// How much a replica is known to have lost, the least first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loss {
-    None,
-    Some,
-    All,
-}
-
 impl Partition {
-    pub(super) fn loss_of(&self, id: BrokerId) -> Loss {
-        match (self.emptied.contains(&id), self.bare.contains(&id)) {
-            (false, _) => Loss::None,
-            (true, false) => Loss::Some,
-            (true, true) => Loss::All,
-        }
-    }
-
     /// Who is to lead in place of a last leader that holds nothing, while it does not yet.
     pub fn heir(&self) -> Option<BrokerId> {
         let gave_way = self.isr.is_empty() && self.left.first().is_some_and(|last| self.emptied.contains(last));
