@@ -113,7 +113,7 @@ impl Profiles {
         if text.trim().is_empty() {
             return Ok(Profiles::default());
         }
-        serde_yaml::from_str(text).map_err(|error| Failure::usage(klog::config::yaml::problem(&error)).into())
+        serde_yaml::from_str(text).map_err(|error| Failure::usage(klog::config::yaml::problem(text, &error)).into())
     }
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {

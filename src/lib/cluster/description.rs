@@ -117,7 +117,7 @@ impl Description {
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Description::default());
         }
-        serde_yaml::from_str(text).map_err(|error| config::yaml::problem(&error))
+        serde_yaml::from_str(text).map_err(|error| config::yaml::problem(text, &error))
     }
 }
 

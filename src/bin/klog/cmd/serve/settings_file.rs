@@ -17,7 +17,9 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         return Ok(());
     }
     let settings = serde_yaml::Deserializer::from_str(&text);
-    Settings { take }.deserialize(settings).map_err(|error| Failure::usage(format!("{}: {}", path.display(), yaml::problem(&error))).into())
+    Settings { take }
+        .deserialize(settings)
+        .map_err(|error| Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into())
 }
 
 struct Settings<'a> {
@@ -142,10 +144,14 @@ mod tests {
             ("- a\n", "a mapping of settings"),
             ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
             ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
+            ("{a.password s3cret}\n", "a.password…: write a colon"),
+            ("{token=s3cret}\n", "token…: write a colon"),
+            ("{token=s3cret, token=s3cret}\n", "token… is there twice"),
+            ("{token=s3cret, [}\n", "did not find expected"),
             ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
-            assert!(error.contains(words), "{text:?}: {error}");
+            assert!(error.contains(words) && !error.contains("s3cret"), "{text:?}: {error}");
             assert!(error.starts_with("klog.yaml: "), "{error}");
         }
     }
