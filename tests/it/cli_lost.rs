@@ -317,15 +317,21 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     check(&node, &["group", "export", "g"], "t,0,4\n");
 }
 
-#[test]
-fn a_signal_ends_a_member_that_asks_where_the_log_ends_now() {
+/// Group `g` has read topic `t`, and the next `answers` questions about offsets are told its start: an end before the group's position.
+fn read_beyond_the_end(answers: usize) -> Watched {
     let watched = Watched::start();
     ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&watched.node, &["consume", "t", "-g", "g", "-e"], b"");
-    // The end is pinned before the group's position, as where another member has read on since.
-    for _start_and_end in 0..2 {
+    for _ in 0..answers {
         watched.changes(|asked: &mut ListOffsetsRequest| asked.topics[0].partitions[0].timestamp = -2);
     }
+    watched
+}
+
+#[test]
+fn a_signal_ends_a_member_that_asks_where_the_log_ends_now() {
+    // Start and end, as where another member has read on since.
+    let watched = read_beyond_the_end(2);
     let ((arrives, arrived), (_ends, ended)) = (mpsc::channel(), mpsc::channel::<()>());
     watched.before(ApiKey::ListOffsets, move |_, _| _ = (arrives.send(()), ended.recv()));
     let member = Following::start(&watched.node, &["t", "-g", "g", "-e"]);
@@ -369,11 +375,7 @@ fn a_target_that_did_not_tell_its_retention_at_first_is_asked_again() {
 
 #[test]
 fn a_member_ends_where_the_log_has_grown_up_to_its_position_again() {
-    let watched = Watched::start();
-    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
-    ok(&watched.node, &["consume", "t", "-g", "g", "-e"], b"");
-    for _start_end_and_end_again in 0..3 {
-        watched.changes(|asked: &mut ListOffsetsRequest| asked.topics[0].partitions[0].timestamp = -2);
-    }
+    // Start, end, and the end again.
+    let watched = read_beyond_the_end(3);
     assert_eq!(Following::start(&watched.node, &["t", "-g", "g", "-e"]).ended().0, Some(0));
 }
