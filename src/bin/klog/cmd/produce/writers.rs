@@ -2,9 +2,10 @@
 //! It must never know records.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use klog::client::{Client, ClientError, ErrorCode, NewTopic, Producer, TopicInfo, TopicWriter};
+use klog::client::{ClientError, ErrorCode, NewTopic, Producer, TopicInfo, TopicWriter};
 use klog::types::{TopicName, TopicPartition};
 
 use super::options::{Create, Options};
@@ -19,6 +20,8 @@ const MADE_WITHIN: Duration = Duration::from_secs(4);
 const AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// A topic is asked at most so often for a partition that it did not have: each record may name one.
 const PARTITIONS_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// A question that fails so soon after another one has met the same outage.
+const SAME_OUTAGE_WITHIN: Duration = Duration::from_secs(1);
 /// No topic is given more partitions unasked: a larger number is more likely from the wrong column, and there is no way back.
 const GROWN_MAX: i32 = 1000;
 
@@ -34,8 +37,8 @@ pub struct Writers<'a> {
     growing: BTreeMap<TopicName, Option<i32>>,
     /// When topics last turned out not to have a partition.
     too_few_at: BTreeMap<TopicName, Instant>,
-    /// Since when questions about topics get no answer.
-    unanswered_since: Option<Instant>,
+    /// When the first and the last of the questions about topics got no answer, of those that came one behind the other.
+    unanswered: Option<Range<Instant>>,
     /// Whether a key has chosen its partition: with more of them it would choose another.
     has_hashed: bool,
 }
@@ -51,7 +54,7 @@ impl<'a> Writers<'a> {
             missing: BTreeMap::new(),
             growing: BTreeMap::new(),
             too_few_at: BTreeMap::new(),
-            unanswered_since: None,
+            unanswered: None,
             has_hashed: false,
         }
     }
@@ -78,18 +81,21 @@ impl<'a> Writers<'a> {
     fn await_topic(&mut self, topic: &TopicName) -> Result<TopicInfo, ClientError> {
         let client = &self.session.client;
         let limit = client.config().producer.delivery_timeout;
+        // Nobody knows that brokers were away while nobody asked.
+        self.unanswered.take_if(|unanswered| SAME_OUTAGE_WITHIN < unanswered.end.elapsed());
         loop {
             let asked_at = Instant::now();
             let found = self.session.wait(client.topic_now(topic, false));
             let Some(error) = found.as_ref().err().filter(|error| error.is_retriable()) else {
-                self.unanswered_since = None;
+                self.unanswered = None;
                 return found;
             };
-            let since = self.unanswered_since.get_or_insert_with(|| {
+            let unanswered = self.unanswered.get_or_insert_with(|| {
                 self.talk.warn(format!("{error}; records of {topic} wait {} s for that (delivery.timeout.ms)", limit.as_secs()));
-                asked_at
+                asked_at..asked_at
             });
-            if limit <= since.elapsed() {
+            unanswered.end = Instant::now();
+            if limit <= unanswered.start.elapsed() {
                 return found;
             }
             self.session.wait(async { tokio::time::sleep(client.config().retry_backoff).await });
@@ -167,19 +173,22 @@ impl<'a> Writers<'a> {
 
     /// A record names a partition that the writers of its topic do not have. Returns whether they have it now.
     pub fn find(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
-        self.grow(producer, tp) || self.has_grown(producer, tp)
+        if self.grow(producer, tp) {
+            return true;
+        }
+        if self.too_few_at.get(&tp.topic).is_some_and(|at| at.elapsed() < PARTITIONS_AGAIN_AFTER) {
+            return false;
+        }
+        let has = self.has_grown(producer, tp);
+        self.too_few_at.extend((!has).then(|| (tp.topic.clone(), Instant::now())));
+        has
     }
 
     /// Somebody else may have added it.
     fn has_grown(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
-        if self.too_few_at.get(&tp.topic).is_some_and(|at| at.elapsed() < PARTITIONS_AGAIN_AFTER) {
-            return false;
-        }
         // Writers hear of the partitions that there are, also where this one is none of them.
         let found = self.await_topic(&tp.topic).ok().filter(|_| self.session.wait(producer.topic(&tp.topic)).is_ok());
-        let has = found.is_some_and(|topic| topic.partition(tp.partition).is_some());
-        self.too_few_at.extend((!has).then(|| (tp.topic.clone(), Instant::now())));
-        has
+        found.is_some_and(|topic| topic.partition(tp.partition).is_some())
     }
 
     /// Gives it to a topic that was made for this input.
@@ -189,16 +198,14 @@ impl<'a> Writers<'a> {
             return false;
         }
         let growing = async {
-            match client.admin().create_partitions(&tp.topic, count, &[], false).await {
-                // Somebody else was quicker.
-                Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) && has(client, tp).await => {}
-                grown => grown?,
-            }
+            client.admin().create_partitions(&tp.topic, count, &[], false).await?;
             client.topic_made(&tp.topic, count.unsigned_abs() as usize).await?;
             producer.topic(&tp.topic).await
         };
         match self.session.wait(growing) {
             Ok(_) => self.growing.insert(tp.topic.clone(), Some(count)).is_some(),
+            // Somebody else was quicker.
+            Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) && self.has_grown(producer, tp) => true,
             Err(error) => {
                 self.talk.warn(format!("topic {} gets no more partitions: {error}", tp.topic));
                 self.growing.remove(&tp.topic);
@@ -218,8 +225,4 @@ impl<'a> Writers<'a> {
             self.talk.note(format!("topic {topic} has {count} partitions now, as far as the input names them: --create=N says how many"));
         }
     }
-}
-
-async fn has(client: &Client, tp: &TopicPartition) -> bool {
-    client.topic_now(&tp.topic, false).await.is_ok_and(|topic| topic.partition(tp.partition).is_some())
 }
