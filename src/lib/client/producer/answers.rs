@@ -87,16 +87,12 @@ impl Sender {
                 // Until the first refused record travels alone, and all before it are stored. Halves keep their sequences.
                 AfterFailure::GoOn | AfterFailure::Stop => self.halve(tp, batch, was_unsure),
             },
-            // The whole may have been stored before the limit was lowered, unless something before it was not.
-            ErrorCode::OutOfOrderSequenceNumber
-                if batch.is_part_of_unsure && !self.lanes.get(tp).is_some_and(|lane| lane.has_gap_before(batch.sequence)) =>
-            {
-                self.failed_unsure(tp, batch, failure());
-            }
+            // The whole may have been stored before the rules changed. A part before this one that is refused now proves no gap.
+            ErrorCode::OutOfOrderSequenceNumber if batch.is_part_of_unsure => self.failed_unsure(tp, batch, failure()),
             ErrorCode::OutOfOrderSequenceNumber if self.lanes.get(tp).is_some_and(|lane| lane.is_behind_a_failure(batch.sequence)) => {
                 // The price of a failure before it, not one of its own. That one's answer may come later, also from another leader.
                 if let Some(lane) = self.lanes.get_mut(tp) {
-                    lane.give_back(Batch { is_part_of_unsure: false, ..batch });
+                    lane.give_back(batch);
                 }
             }
             ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
@@ -113,15 +109,6 @@ impl Sender {
                 }
                 // That this try came to nothing says nothing of an earlier one whose answer got lost.
                 self.again(tp, batch, failure(), was_unsure || !comes_before_append(code));
-            }
-            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp
-                if was_unsure =>
-            {
-                // It was refused before, too, unless the rules changed between two tries: what follows is behind a gap.
-                if let Some(lane) = self.lanes.get_mut(tp) {
-                    lane.give_up(batch.sequence);
-                }
-                self.failed_unsure(tp, batch, failure());
             }
             // A broker may fail so after the append. It would take the next batch with these sequence numbers for a repetition.
             ErrorCode::UnknownServerError => self.failed_unsure(tp, batch, failure()),

@@ -132,11 +132,6 @@ impl Lane {
         self.held || self.in_flight.iter().any(|other| is_before(*other, sequence))
     }
 
-    /// Whether a batch before this sequence was given up, and the gap is not closed yet.
-    pub(super) fn has_gap_before(&self, sequence: Sequence) -> bool {
-        self.resequence_from.is_some_and(|gap| is_before(gap, sequence))
-    }
-
     /// Whether a batch before this sequence has no outcome yet.
     pub(super) fn has_before(&self, sequence: Sequence) -> bool {
         self.again().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| is_before(other, sequence))

@@ -13,6 +13,7 @@ use crate::wire::records::BatchView;
 
 /// So many batches of a producer a broker knows again, and so many requests are in flight (Kafka's `ProducerStateEntry`).
 const WINDOW: usize = 5;
+const INVALID_EVERY: u64 = 23;
 
 /// A leader that checks as Kafka's `UnifiedLog` does: size, then records, then sequences.
 struct Leader {
@@ -20,6 +21,8 @@ struct Leader {
     /// For each producer id, where the sequences of its last batches begin and end.
     producers: BTreeMap<i64, VecDeque<(i32, i32)>>,
     records_max: usize,
+    /// Which of every [`INVALID_EVERY`] records is refused: settings change, and timestamps grow too old.
+    invalid: u64,
     faults: Faults,
 }
 
@@ -28,15 +31,15 @@ struct Leader {
 enum Faults {
     /// Connections end, and waits for replicas.
     LostAnswers,
-    /// Also records that are refused.
+    /// Records are refused.
     InvalidRecords,
-    /// Also what costs sound records: a limit that changes, brokers that fail without a reason, time that runs out.
+    /// Both, which together leave the fate of sound records unknown; and rules that change, brokers that fail without a reason, time that runs out.
     All,
 }
 
 impl Leader {
     fn refuses(&self, number: u64) -> bool {
-        self.faults != Faults::LostAnswers && number % 23 == 22
+        self.faults != Faults::LostAnswers && number % INVALID_EVERY == self.invalid
     }
 
     /// The answer, and the records that it names.
@@ -129,12 +132,6 @@ impl World {
         }
     }
 
-    fn is_behind_a_gap(&self) -> bool {
-        let lane = &self.sender.lanes[&self.tp];
-        let mut open = lane.again().chain(&self.unread).chain(self.answered.iter().map(|(batch, ..)| batch));
-        open.any(|batch| lane.has_gap_before(batch.sequence))
-    }
-
     /// Without faults until each record has its outcome.
     fn finish(&mut self, seed: u64) {
         for _ in 0..10_000 {
@@ -150,7 +147,7 @@ impl World {
 }
 
 fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
-    let is_harsh = faults == Faults::All;
+    let (is_harsh, loses) = (faults == Faults::All, faults != Faults::InvalidRecords);
     let mut random = fastrand::Rng::with_seed(seed);
     let (mut sender, tp) = sender();
     let fates = Arc::new(Mutex::new(BTreeMap::new()));
@@ -162,7 +159,8 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             assert_eq!(lock(&telling).insert(tag, told.outcome().map_or(failed, |_| Fate::Stored)), None, "seed {seed}: told twice");
         }
     });
-    let leader = Leader { log: Vec::new(), producers: BTreeMap::new(), records_max: random.usize(1..8), faults };
+    let leader =
+        Leader { log: Vec::new(), producers: BTreeMap::new(), records_max: random.usize(1..8), invalid: INVALID_EVERY - 1, faults };
     let mut world = World { sender, tp, leader, unread: VecDeque::new(), answered: VecDeque::new(), pushed: 1, ids: 100.. };
     for _ in 0..400 {
         match random.u8(..100) {
@@ -171,15 +169,15 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             52..70 => world.serve(None, None),
             70..88 => world.hear(),
             88..90 => world.serve(Some(ErrorCode::NotEnoughReplicas), None),
-            90..93 => world.serve(None, Some(ErrorCode::RequestTimedOut)),
-            93..95 => world.disconnect(),
+            90..93 if loses => world.serve(None, Some(ErrorCode::RequestTimedOut)),
+            93..95 if loses => world.disconnect(),
             95 => {
                 // In a pause the producer expires, or the topic is made anew.
                 world.finish(seed);
                 world.leader.producers.clear();
             }
-            // A known limit: behind a gap, a batch that was stored before the limit was lowered looks like one that was always too large.
-            96 | 97 if is_harsh && !world.is_behind_a_gap() => world.leader.records_max = random.usize(1..8),
+            96 if is_harsh => world.leader.records_max = random.usize(..8),
+            97 if is_harsh => world.leader.invalid = random.u64(..INVALID_EVERY),
             98 if is_harsh => world.serve(random.bool().then_some(ErrorCode::UnknownServerError), Some(ErrorCode::UnknownServerError)),
             99 if is_harsh && world.sender.requests_in_flight == 0 => world.sender.fail_lane(&world.tp, None, &ClientError::Closed("test")),
             _ => (),
