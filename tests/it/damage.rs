@@ -309,6 +309,29 @@ fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
 }
 
 #[test]
+fn a_replica_without_its_folder_is_no_heir_before_one_that_lacks_a_batch() {
+    let place = Place::new();
+    place.cluster("up -d -n 5 --port auto").good();
+    words(&place, "topic create t --assign 1:3:2").good();
+    for line in ["a", "b"] {
+        fs::write(place.path("line"), line).unwrap();
+        words(&place, &format!("produce t -l {}", place.path("line").display())).good();
+    }
+    let folder = |node: u32| place.clusters().join(format!("dev/node-{node}"));
+    for node in [2, 3, 1] {
+        place.cluster(&format!("stop {node}")).good();
+    }
+    let segment = fs::File::options().write(true).open(folder(3).join("t-0/00000000000000000000.log")).unwrap();
+    segment.set_len(segment.metadata().unwrap().len() / 2).unwrap();
+    fs::remove_dir_all(folder(2).join("t-0")).unwrap();
+    cut_power_early(&folder(1));
+    for node in [3, 2, 1] {
+        place.cluster(&format!("start {node}")).good();
+    }
+    assert_eq!(words(&place, "consume t -e").good().stdout, "a\n");
+}
+
+#[test]
 fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_leader() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();

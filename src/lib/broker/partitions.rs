@@ -247,7 +247,8 @@ impl Partitions {
         let sorted = self.sort_out(wanted, &noted, removed)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
-        let lacking = Lacking { short: self.find_short(wanted.image, &noted, &sorted), bare: self.find_bare(wanted.image, &noted) };
+        let short = self.find_short(wanted.image, &noted, &sorted);
+        let lacking = Lacking { bare: self.find_bare(wanted.image, &noted, &short), short };
         self.folder.begin()?;
         Ok(lacking)
     }

@@ -162,11 +162,12 @@ impl<'a> Next<'a> {
         self
     }
 
-    /// The node is known to have lost committed records, and is not to lead as the last that did.
+    /// The node is known to have lost committed records, and is not to lead as the last that did. It may have some again, where it
+    /// held nothing: a volume was not mounted, or a copy was put back. If not, it says so next.
     pub(super) fn forgetting(mut self, id: BrokerId) -> Next<'a> {
-        if !self.to.emptied.contains(&id) {
-            self.to.emptied.insert(0, id);
-        }
+        self.to.bare.retain(|other| *other != id);
+        self.to.emptied.retain(|other| *other != id);
+        self.to.emptied.insert(0, id);
         self.losing(id)
     }
 
@@ -239,9 +240,10 @@ impl<'a> Next<'a> {
         self
     }
 
-    /// The ISR as it would be.
-    pub(super) fn isr(&self) -> &[BrokerId] {
-        &self.to.isr
+    /// Whether all replicas would go from which a leader could be chosen cleanly.
+    pub(super) fn drops_all_eligible(&self) -> bool {
+        let eligible = [&self.now.isr, &self.now.elr, &self.now.last_known_elr].into_iter().find(|ids| !ids.is_empty());
+        eligible.is_some_and(|ids| !ids.iter().any(|id| self.to.replicas.contains(id)))
     }
 
     /// What comes of it; nothing where the partition stays as it is.
@@ -336,6 +338,7 @@ impl<'a> Next<'a> {
             to.elr.clear();
             to.last_known_elr.clear();
             // The last leader goes on with the log that the others have lost records of. Any other begins a history of its own.
+            // An heir that is named and leads in one step leaves the notes: who gave way has said just now that it holds nothing.
             if last_known.is_none() || self.now.heir().is_some() {
                 to.emptied.clear();
             }

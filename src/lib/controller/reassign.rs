@@ -42,8 +42,8 @@ pub(super) fn partitions(
             Some(replicas) => moved(now, check_replicas(replicas, None, &placement)?, replication_may_change)?,
             None => taken_back(now)?,
         };
-        if next.isr().is_empty() && !now.isr.is_empty() {
-            // All that are in sync would go. Only who accepts losses may have that.
+        if next.drops_all_eligible() {
+            // They would delete what may be the only copy. Only who accepts losses may have that.
             if !rules.is_unclean() {
                 return Err(Refusal::ReassignmentUnclean { topic: row.topic.clone(), partition: row.partition });
             }

@@ -87,14 +87,22 @@ impl Partitions {
     }
 
     /// The replicas that hold nothing, where a power cut may be the reason: no note tells of young records. An ISR without
-    /// members shows one to a start that follows an interrupted one.
-    pub(super) fn find_bare(&self, image: &ClusterImage, noted: &Noted) -> Vec<(TopicId, PartitionIndex)> {
-        let (table, mut bare) = (self.table(), Vec::new());
+    /// members shows one to a start that follows an interrupted one. And those that are `short` of everything.
+    pub(super) fn find_bare(
+        &self,
+        image: &ClusterImage,
+        noted: &Noted,
+        short: &[(TopicId, PartitionIndex)],
+    ) -> Vec<(TopicId, PartitionIndex)> {
+        let (table, short, mut bare) = (self.table(), BTreeSet::from_iter(short), Vec::new());
         for topic in image.topics() {
             let Some(opened) = table.topic_by_id(topic.id) else { continue };
             for (index, now) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                let is_unsure = 1 < now.replicas.len() && (noted.shutdown == Shutdown::PowerLost || now.isr.is_empty());
-                if is_unsure && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)) == Some(Offset::ZERO) {
+                let is_unsure = noted.shutdown == Shutdown::PowerLost || now.isr.is_empty() || short.contains(&(topic.id, index));
+                if 1 < now.replicas.len()
+                    && is_unsure
+                    && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)) == Some(Offset::ZERO)
+                {
                     bare.push((topic.id, index));
                 }
             }
