@@ -187,7 +187,7 @@ impl<D: Disk> Quorum<D> {
         {
             return Ok(());
         }
-        if self.is_newcomer() && self.takes_as_newcomer(message.inner()) {
+        if (self.is_newcomer() && self.takes_as_newcomer(message.inner())) || self.tells_of_lost_log(message.inner()) {
             return Ok(());
         }
         self.see_lost_log(message.inner());
@@ -224,7 +224,6 @@ impl<D: Disk> Quorum<D> {
         }
         match m.get_msg_type() {
             MessageType::MsgAppend if m.index == 0 || m.log_term == 0 || m.term < m.log_term => Some("entries that follow nothing"),
-            MessageType::MsgHeartbeat if last_index < m.commit && !self.is_newcomer() => Some("a commit index beyond the log's end"),
             MessageType::MsgSnapshot if m.term < m.get_snapshot().get_metadata().term => Some("a snapshot of a later term"),
             MessageType::MsgSnapshot if last_index.saturating_add(AHEAD_MAX) < m.get_snapshot().get_metadata().index => {
                 Some("its index is too far ahead")

@@ -36,16 +36,21 @@ impl<D: Disk> Quorum<D> {
     /// cluster would ever begin; not where one has heard of a cluster.
     pub(super) fn takes_as_newcomer(&mut self, m: &Said) -> bool {
         self.founded |= BEGINNING.index < m.commit || asks_for_vote(m) && !founds(m);
+        self.founded && grants_vote(m)
+    }
+
+    /// Answers a leader that believes that the entries are here which it once sent, and would never send them again: the disk is new, or an
+    /// older copy. False for any other message.
+    pub(super) fn tells_of_lost_log(&mut self, m: &Said) -> bool {
         let log = &self.node.raft.raft_log;
-        if m.get_msg_type() == MessageType::MsgHeartbeat && log.last_index() < m.commit {
-            // The leader believes that the entries are here which it once sent, and would never send them again.
+        let is_lost = m.get_msg_type() == MessageType::MsgHeartbeat && log.last_index() < m.commit;
+        if is_lost {
             let mut answer = Said { to: m.from, from: m.to, term: m.term, index: m.commit, reject: true, ..Said::default() };
             answer.set_msg_type(MessageType::MsgAppendResponse);
             (answer.reject_hint, answer.log_term) = (log.last_index(), log.last_term());
             self.hand_out_messages(vec![answer]);
-            return true;
         }
-        self.founded && grants_vote(m)
+        is_lost
     }
 
     /// A newcomer asks for votes only to found a cluster.

@@ -122,7 +122,6 @@ fn each_lie_is_seen() {
         ("terms that fall", WireMessage { entries: vec![entry(last + 1, term), entry(last + 2, term - 1)], ..from_leader.clone() }),
         ("entries of a later term", WireMessage { entries: vec![entry(last + 1, term + 1)], ..from_leader.clone() }),
         ("entries in a heartbeat", WireMessage { kind: 5, entries: vec![entry(last + 1, term)], ..from_leader.clone() }),
-        ("commit beyond the end", WireMessage { kind: 5, commit: last + 1, ..from_leader.clone() }),
         ("no snapshot in a snapshot", WireMessage { kind: 4, ..from_leader.clone() }),
         ("a snapshot at zero", snapshot(0, 1, &[1, 2], &[])),
         ("a snapshot of a later term", snapshot(90, term + 1, &[1, 2], &[])),

@@ -1,7 +1,7 @@
 //! Voters whose disks were replaced: they have forgotten what they helped to commit.
 
 use super::random::storm;
-use super::world::{ELECTION_TICKS, World, id};
+use super::world::{ELECTION_TICKS, Files, World, id};
 use crate::raft::Change;
 
 /// Node 1 leads and has committed something with node 2 that node 3 has not.
@@ -84,6 +84,20 @@ fn a_leader_that_goes_on_tells_a_new_disk_everything() {
         world.steps_until(40, "it has everything", |world| world.nodes[&2].applied == world.nodes[&1].applied);
         assert_eq!(world.leader(), Some(1));
     }
+}
+
+#[test]
+fn a_leader_that_goes_on_tells_an_older_copy_the_rest() {
+    let mut world = two_know();
+    let copy = world.nodes[&3].disk.0.borrow().durable.clone();
+    world.cut.clear();
+    world.steps_until(40, "it has caught up", |world| world.nodes[&3].applied == world.nodes[&1].applied);
+    world.step();
+    world.replace_disk(3);
+    *world.nodes[&3].disk.0.borrow_mut() = Files { durable: copy.clone(), seen: copy, ..Files::default() };
+    world.start(3);
+    world.steps_until(40, "it has everything", |world| world.nodes[&3].applied == world.nodes[&1].applied);
+    assert_eq!(world.leader(), Some(1));
 }
 
 #[test]
