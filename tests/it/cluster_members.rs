@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use klog::cluster::{Cluster, Home};
+use klog::cluster::{Begun, Cluster, Home};
 use klog::types::BrokerId;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use nix::sys::signal::{Signal, kill};
@@ -154,21 +154,41 @@ fn the_only_voter_founds_no_other_cluster_beside_its_own() {
 }
 
 #[test]
-fn a_move_that_is_broken_off_is_taken_back() {
+fn a_move_that_is_broken_off_is_taken_back_and_those_of_others_go_on() {
     let place = Place::new();
     place.cluster("up -d -n 4 --port auto").good();
-    for (topic, replicas) in [("t", "3"), ("one", "1"), ("two", "2")] {
-        place.klog(&["topic", "create", "-q", topic, "--assign", replicas]).good();
+    let klog = |words: &str| drop(place.klog(&words.split(' ').collect::<Vec<_>>()).good());
+    for (topic, replicas) in [("t", "3:1"), ("theirs", "3")] {
+        klog(&format!("topic create {topic} --assign {replicas} -c follower.replication.throttled.replicas=*"));
+        klog(&format!("bench produce -t {topic} -c 10 --size 900000"));
     }
-    // The node with fewest replicas is to get the one that moves, and cannot fetch it.
-    place.cluster("isolate 4 --clients").good();
-    let mut going = place.command(&["cluster", "decommission", "3", "-y"]).stderr(std::process::Stdio::null()).spawn().unwrap();
-    until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([3])).then_some(()));
+    klog("config set follower.replication.throttled.rate=1");
+    klog("topic replicas theirs --assign 4 -y --no-wait");
+    let mut going = place.command(&["cluster", "decommission", "3", "-y"]).stderr(Stdio::null()).spawn().unwrap();
+    until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([3, 1])).then_some(()));
     kill(Pid::from_raw(going.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(until("it ends", LONG, || going.try_wait().unwrap()).code(), Some(130));
-    assert_eq!(replicas(&place, "t"), serde_json::json!([3]));
-    place.cluster("heal").good();
+    until("the same replica is preferred", LONG, || (replicas(&place, "t") == serde_json::json!([3, 1])).then_some(()));
+    assert_eq!(replicas(&place, "theirs"), serde_json::json!([4, 3]));
+    klog("config unset follower.replication.throttled.rate");
     place.ended("decommission 3 -y").good();
+}
+
+#[test]
+fn a_voter_that_is_cut_off_is_none_to_stay_behind_with() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.cluster("isolate 2").good();
+    place.ended("decommission 3 -y").bad(1, &["no controller", "klog cluster heal"]);
+}
+
+#[test]
+fn an_add_that_is_refused_has_nothing_to_take_back() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto").good();
+    let port = place.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().to_owned();
+    let refused = place.ended(&format!("add --port {port}")).bad(1, &["node 1"]);
+    assert!(!refused.stderr.contains("may still know"), "{refused:?}");
 }
 
 /// Somebody makes a topic on a node after the last look at what it has.
@@ -180,7 +200,7 @@ fn what_comes_to_a_node_that_goes_is_moved_too() {
     write(&place, "t", "a\n");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut cluster = Cluster::open(&Home::at(&place.clusters().join("dev"))).await.unwrap();
-        cluster.decommission(BrokerId::new(2).unwrap(), &mut Vec::new()).await.unwrap();
+        cluster.decommission(BrokerId::new(2).unwrap(), &mut Begun::default()).await.unwrap();
     });
     assert_eq!(ids(&place), [1]);
     assert_eq!(read(&place, "t"), "a\n");

@@ -17,7 +17,7 @@ use crate::types::{BrokerId, TopicName, TopicPartition, Voting};
 
 /// Between two looks at replicas that move, or at a quorum that changes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long no replica may come to its new place before a move is given up. Each may take its time with many records.
+/// How long no replica may come to its new place, and none may grow there, before a move is given up.
 const MOVED_WITHIN: Duration = Duration::from_secs(180);
 /// How long the quorum may take to let a node go: another controller may have to be elected for it.
 const LET_GO_WITHIN: Duration = Duration::from_secs(60);
@@ -31,22 +31,36 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(10);
 /// A partition and who is to have it.
 pub type Move = (TopicPartition, Vec<BrokerId>);
 
+/// What the emptying of a node has set going, or waits for.
+#[derive(Debug, Default)]
+pub struct Begun {
+    /// All of it.
+    pub moves: Vec<Move>,
+    /// Where the partitions were, or were to go, that were sent elsewhere.
+    before: BTreeMap<TopicPartition, Vec<BrokerId>>,
+}
+
 impl ClusterState {
     /// What has to move before the node can go; an error where it cannot go. Changes nothing.
     pub async fn moves_off(&self, id: BrokerId) -> Result<Vec<Move>, ClusterError> {
+        Ok(self.plan(id).await?.0)
+    }
+
+    /// The same, and the cluster as it will be without these moves.
+    async fn plan(&self, id: BrokerId) -> Result<(Vec<Move>, crate::client::Cluster), ClusterError> {
         self.node(id)?;
         let client = self.client_without(id).await?;
         let quorum = timeout(SETTLED_WITHIN, client.admin().describe_quorum()).await;
         let quorum = quorum.map_err(|_| ClusterError::NoController { within: SETTLED_WITHIN })??;
-        self.elects_without(id, &quorum)?;
         let (cluster, moving) = client.admin().after_reassignments().await?;
         let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id).collect();
-        // Brokers still speak of a node that died just now, and one that runs may be fenced or unregistered.
-        let serves = |other: BrokerId| self.runs(other) && cluster.brokers.contains_key(&other);
+        // Brokers still speak of a node that died just now, and one that runs may be cut off, fenced or unregistered.
+        let serves = |other: BrokerId| self.runs(other) && self.reaches_majority(other) && cluster.brokers.contains_key(&other);
+        elects_without(id, &quorum, serves)?;
         let mut moves = moves(cluster.topics.values(), id, &others, serves)?;
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
         moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
-        Ok(moves)
+        Ok((moves, cluster))
     }
 
     /// The topics that brokers keep for themselves which do not outlive the death of a node, though there are nodes enough: they were made, or
@@ -65,23 +79,14 @@ impl ClusterState {
 
     async fn client_without(&self, id: BrokerId) -> Result<Client, ClusterError> {
         let others = self.nodes.iter().filter(|node| node.id() != id && node.state() == State::Running);
-        let brokers = others.map(NodeState::address).collect::<Vec<_>>().join(",");
+        // One that is cut off tells how things were.
+        let (informed, cut_off): (Vec<_>, Vec<_>) = others.partition(|node| self.reaches_majority(node.id()));
+        let others = if informed.is_empty() { cut_off } else { informed };
+        let brokers = others.into_iter().map(NodeState::address).collect::<Vec<_>>().join(",");
         if brokers.is_empty() {
             return Err(ClusterError::LastNode { id });
         }
         Ok(Client::connect(ClientConfig::new(&brokers)).await?)
-    }
-
-    /// Whether a majority of the voters that are left runs, with the one that takes the node's place where there is one.
-    fn elects_without(&self, id: BrokerId, quorum: &QuorumInfo) -> Result<(), ClusterError> {
-        let left = quorum.voters.iter().map(|voter| voter.id).filter(|voter| *voter != id);
-        let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = left.partition(|voter| self.runs(*voter));
-        let is_even = (running.len() + down.len()).is_multiple_of(2);
-        let heir_count = usize::from(is_even && quorum.observers.iter().any(|observer| observer.id != id && self.runs(observer.id)));
-        match down.len() < running.len() + heir_count {
-            true => Ok(()),
-            false => Err(ClusterError::NoMajority { id, down }),
-        }
     }
 
     /// A partition has moved when all that are to have it are in sync, also those that had it before. They copy it from one that is.
@@ -157,25 +162,30 @@ impl Cluster {
 
     /// Moves all replicas off a node. What is begun is noted in `begun` first: where this fails, or is dropped, [`Cluster::call_off`] takes back
     /// what of it is still under way.
-    pub async fn drain(&self, id: BrokerId, begun: &mut Vec<Move>) -> Result<(), ClusterError> {
+    pub async fn drain(&self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
         let client = self.state.client_without(id).await?;
         loop {
-            let moves = self.state.moves_off(id).await?;
+            let (moves, cluster) = self.state.plan(id).await?;
             if moves.is_empty() {
                 return Ok(());
             }
-            let asked: Vec<(TopicPartition, Option<Vec<BrokerId>>)> = moves.iter().map(|(tp, to)| (tp.clone(), Some(to.clone()))).collect();
-            begun.extend(moves.iter().cloned());
-            for (_, asked) in client.admin().reassign(&asked).await? {
-                asked?;
+            begun.moves.extend(moves.iter().cloned());
+            let mut asked = Vec::new();
+            for (tp, to) in &moves {
+                // Somebody else's move that leads away from the node is only waited for.
+                if let Some(before) = cluster.partition(tp).filter(|before| before.replicas != *to) {
+                    begun.before.insert(tp.clone(), before.replicas.clone());
+                    asked.push((tp.clone(), Some(to.clone())));
+                }
             }
+            client.admin().reassign(&asked).await?.into_iter().try_for_each(|(_, asked)| asked)?;
             // Somebody may have made a topic when this is done.
             self.drain_wait(&client, id, &moves).await?;
         }
     }
 
     async fn drain_wait(&self, client: &Client, id: BrokerId, moves: &[Move]) -> Result<(), ClusterError> {
-        let (mut left_count, mut since) = (moves.len(), Instant::now());
+        let (mut left_count, mut copied, mut since) = (moves.len(), 0, Instant::now());
         loop {
             let cluster = client.metadata(Topics::All).await?;
             let held: BTreeSet<TopicPartition> = cluster.topics.values().flat_map(|topic| held_by(topic, id)).collect();
@@ -183,38 +193,43 @@ impl Cluster {
             let Some((tp, _)) = left.first() else { return Ok(()) };
             left.iter().try_for_each(|planned| self.state.can_be_had(planned, &cluster))?;
             if left.len() < left_count {
-                (left_count, since) = (left.len(), Instant::now());
+                (left_count, copied, since) = (left.len(), 0, Instant::now());
             }
             if MOVED_WITHIN <= since.elapsed() {
-                return Err(ClusterError::NotMoved { id, tp: tp.clone(), left_count, within: MOVED_WITHIN });
+                let copied_now = copied_bytes(client, &cluster, &left).await;
+                if copied_now <= copied {
+                    return Err(ClusterError::NotMoved { id, tp: tp.clone(), left_count, within: MOVED_WITHIN });
+                }
+                (copied, since) = (copied_now, Instant::now());
             }
             sleep(LOOK_EVERY).await;
         }
     }
 
-    /// Takes back those of these moves that are still under way: their partitions stay where they were.
-    pub async fn call_off(&self, id: BrokerId, begun: &[Move]) -> Result<(), ClusterError> {
-        if begun.is_empty() {
+    /// Takes back those of these moves that are still under way: their partitions stay where they were, or go on to where they were going.
+    pub async fn call_off(&self, id: BrokerId, begun: &Begun) -> Result<(), ClusterError> {
+        if begun.before.is_empty() {
             return Ok(());
         }
         let taking_back = async {
-            let client = self.state.client_without(id).await?;
-            let back: Vec<(TopicPartition, Option<Vec<BrokerId>>)> = begun.iter().map(|(tp, _)| (tp.clone(), None)).collect();
-            for (_, taken_back) in client.admin().reassign(&back).await? {
+            let admin = self.state.client_without(id).await?.admin();
+            let (cancels, mut back) = (begun.before.keys().map(|tp| (tp.clone(), None)).collect::<Vec<_>>(), Vec::new());
+            for (tp, taken_back) in admin.reassign(&cancels).await? {
                 match taken_back {
+                    // The controller has forgotten the order of the replicas, and so who is preferred.
+                    Ok(()) => back.extend(begun.before.get(&tp).map(|before| (tp.clone(), Some(before.clone())))),
                     // It came to its end meanwhile, or its topic is gone.
-                    Err(ClientError::Broker { code: ErrorCode::NoReassignmentInProgress | ErrorCode::UnknownTopicOrPartition, .. })
-                    | Ok(()) => (),
+                    Err(ClientError::Broker { code: ErrorCode::NoReassignmentInProgress | ErrorCode::UnknownTopicOrPartition, .. }) => (),
                     Err(error) => return Err(error.into()),
                 }
             }
-            Ok(())
+            Ok(admin.reassign(&back).await?.into_iter().try_for_each(|(_, asked)| asked)?)
         };
         timeout(TAKEN_BACK_WITHIN, taking_back).await.unwrap_or(Err(ClusterError::NoController { within: TAKEN_BACK_WITHIN }))
     }
 
     /// Makes the cluster forget a node that was drained, stops it, and forgets it, too.
-    pub async fn decommission(&mut self, id: BrokerId, begun: &mut Vec<Move>) -> Result<(), ClusterError> {
+    pub async fn decommission(&mut self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
         // It may be one of two voters, and then its going needs its own vote: so it runs until it is out.
         let quorum = loop {
             match self.leave_quorum(id).await {
@@ -298,6 +313,27 @@ impl Cluster {
         self.state.hidden.remove(&id);
         self.state.delays.remove(&id);
     }
+}
+
+/// Whether a majority of the voters that are left serves, with the one that takes the node's place where there is one.
+fn elects_without(id: BrokerId, quorum: &QuorumInfo, serves: impl Fn(BrokerId) -> bool) -> Result<(), ClusterError> {
+    let left = quorum.voters.iter().map(|voter| voter.id).filter(|voter| *voter != id);
+    let (serving, down): (Vec<BrokerId>, Vec<BrokerId>) = left.partition(|voter| serves(*voter));
+    let is_even = (serving.len() + down.len()).is_multiple_of(2);
+    let heir_count = usize::from(is_even && quorum.observers.iter().any(|observer| observer.id != id && serves(observer.id)));
+    match down.len() < serving.len() + heir_count {
+        true => Ok(()),
+        false => Err(ClusterError::NoMajority { id, down }),
+    }
+}
+
+/// How much the replicas of these moves hold that are still to catch up, as far as their nodes say it.
+async fn copied_bytes(client: &Client, cluster: &crate::client::Cluster, moves: &[&Move]) -> i64 {
+    let moving: BTreeSet<&TopicPartition> = moves.iter().map(|(tp, _)| tp).collect();
+    let (dirs, _) = client.admin().within(LEAVE_TRY_MAX).describe_log_dirs().await.unwrap_or_default();
+    let copies = |broker, tp| moving.contains(tp) && cluster.partition(tp).is_some_and(|now| !now.in_sync.contains(&broker));
+    let sizes = dirs.iter().flat_map(|dir| dir.partitions.iter().filter(|size| copies(dir.broker, &size.tp)));
+    sizes.map(|size| size.bytes).sum()
 }
 
 /// Whether a node was not let go because it has replicas.

@@ -267,11 +267,11 @@ pub enum ClusterError {
         within: Duration,
     },
     /// The others could elect no controller without the node.
-    #[error("without node {id} there would be no controller: {} of the voters that are left {}", list(down), if down.len() == 1 { "does not run" } else { "do not run" })]
+    #[error("without node {id} there would be no controller: {} of the voters that are left {}", list(down), if down.len() == 1 { "does not serve" } else { "do not serve" })]
     NoMajority {
         /// The node.
         id: BrokerId,
-        /// The voters that do not run.
+        /// The voters that do not run, or are cut off.
         down: Vec<BrokerId>,
     },
     /// The quorum did not let the node go in time.

@@ -32,7 +32,7 @@ use rustix::process::Signal;
 pub use command::{Ended, run};
 pub use data::has_quorum;
 pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, numbered};
-pub use drain::Move;
+pub use drain::{Begun, Move};
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;
 pub use home::{DEFAULT_NAME, Home, VARIABLE, names, root};

@@ -414,7 +414,7 @@ impl Term<'_> {
 
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
-/// may be the only voter.
+/// may be the only voter. A voter stays for as long as the others that serve are no majority without it: nobody could take it in again.
 fn change_of_members(members: &Members, image: &ClusterImage, sent_away: &BTreeSet<BrokerId>) -> Option<Change> {
     let is_member = |id: &BrokerId| members.voters.contains(id) || members.learners.contains(id);
     if let Some(missing) = image.brokers().map(|broker| broker.id).find(|id| !is_member(id)) {
@@ -423,11 +423,14 @@ fn change_of_members(members: &Members, image: &ClusterImage, sent_away: &BTreeS
     // A voter that has not registered yet is one that is still to come, unless it was sent away.
     let goes = |id: &BrokerId| sent_away.contains(id) && image.broker(*id).is_none();
     let staying_count = members.voters.iter().filter(|id| !goes(id)).count();
-    let mut heirs = members.learners.iter().copied().filter(|id| image.broker(*id).is_some_and(Broker::is_active));
+    let serves = |id: &BrokerId| image.broker(*id).is_some_and(Broker::is_active);
+    let mut heirs = members.learners.iter().copied().filter(serves);
     if (Voting { voters_count: staying_count, followers_count: heirs.clone().count() }).lacks_voter() {
         return heirs.next().map(Change::AddVoter);
     }
-    let mut gone = members.learners.iter().filter(|id| image.broker(**id).is_none()).chain(members.voters.iter().filter(|id| goes(id)));
+    let others_elect = staying_count < 2 * members.voters.iter().filter(|id| serves(id)).count();
+    let voters = members.voters.iter().filter(|id| others_elect && goes(id));
+    let mut gone = members.learners.iter().filter(|id| image.broker(**id).is_none()).chain(voters);
     gone.next().copied().map(Change::Remove)
 }
 
@@ -453,13 +456,16 @@ mod tests {
     fn an_odd_number_votes_where_somebody_can_take_a_place() {
         // Voters, those that follow, those that are registered, those that were sent away; what happens next.
         type Row = (&'static [i32], &'static [i32], &'static [i32], &'static [i32], Option<(&'static str, i32)>);
-        let rows: [Row; 14] = [
+        let rows: [Row; 16] = [
             (&[1, 2, 3], &[4], &[1, 2, 3, 4], &[], None),
             (&[1, 2, 3], &[], &[1, 2, 3, 4], &[], Some(("follows", 4))),
             (&[1, 2, 3], &[4], &[1, 2, 4], &[3], Some(("votes", 4))),
             (&[1, 2, 3, 4], &[], &[1, 2, 4], &[3], Some(("goes", 3))),
             (&[1, 2, 3], &[], &[1, 2], &[3], Some(("goes", 3))),
             (&[1, 2, 3], &[], &[1, 2], &[], None),
+            // Node 2 does not serve.
+            (&[1, 2, 3], &[], &[1], &[3], None),
+            (&[1, 2, 3, 4], &[], &[1, 4], &[3], Some(("goes", 3))),
             (&[1], &[2], &[2], &[1], Some(("votes", 2))),
             (&[1, 2], &[], &[2], &[1], Some(("goes", 1))),
             (&[1, 2, 3], &[4], &[1, 2, 3], &[], Some(("goes", 4))),

@@ -1,7 +1,7 @@
 //! `klog cluster add` and `decommission`: nodes that come and go for good.
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, Ends, Home, Move, PortChoice};
+use klog::cluster::{Begun, Cluster, Ends, Home, Move, PortChoice};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -91,16 +91,16 @@ fn show_moves(moves: &[Move], talk: Talk) -> anyhow::Result<()> {
 async fn take_out(home: &Home, id: BrokerId, talk: Talk) -> anyhow::Result<Vec<Move>> {
     let mut ends = Ends::new()?;
     let mut cluster = interruptible_by(&mut ends, talk, "waiting for another command", Cluster::open(home)).await?;
-    let mut moves = Vec::new();
+    let mut begun = Begun::default();
     let going = async {
-        cluster.drain(id, &mut moves).await?;
-        cluster.decommission(id, &mut moves).await
+        cluster.drain(id, &mut begun).await?;
+        cluster.decommission(id, &mut begun).await
     };
     if let Err(error) = interruptible_by(&mut ends, talk, "moving partitions and taking the node out", going).await {
-        if interruptible_by(&mut ends, talk, "taking back what still moves", cluster.call_off(id, &moves)).await.is_err() {
+        if interruptible_by(&mut ends, talk, "taking back what still moves", cluster.call_off(id, &begun)).await.is_err() {
             talk.warn(format!("partitions may still be moving off node {id}: klog topic replicas shows them"));
         }
         return Err(error);
     }
-    Ok(moves)
+    Ok(begun.moves)
 }

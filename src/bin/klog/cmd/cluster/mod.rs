@@ -189,7 +189,10 @@ pub fn failure(error: ClusterError) -> Failure {
             failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
         }
         ClusterError::NoController { .. } => failed("no_controller").hint(NO_CONTROLLER),
-        ClusterError::NoMajority { down, .. } | ClusterError::TooFewVoters { down } => {
+        ClusterError::NoMajority { down, .. } => {
+            failed("no_majority").hint(format!("klog cluster start {} first, or klog cluster heal", list_of(down).replace(',', " ")))
+        }
+        ClusterError::TooFewVoters { down } => {
             failed("no_majority").hint(format!("klog cluster start {} first", list_of(down).replace(',', " ")))
         }
         ClusterError::NotLetGo { id, .. } => {
