@@ -289,6 +289,24 @@ fn lines_that_are_there_can_be_measured() {
     }
 }
 
+#[test]
+fn values_that_are_measured_do_not_pack_to_nothing() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    ok(&node, &["bench", "produce", "-t", "t", "-c", "1000", "--size", "1000", "-z", "lz4"], b"");
+    let listed: serde_json::Value = serde_json::from_slice(&ok(&node, &["topic", "list", "--json"], b"")).unwrap();
+    assert!(900_000 < listed["topics"][0]["bytes"].as_u64().unwrap(), "{listed}");
+}
+
+#[test]
+fn records_of_others_are_not_measured() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    watched.before(ApiKey::Produce, |_, klog| klog(&["bench", "produce", "-t", "t", "-c", "50"]));
+    let measured = ok(&watched.node, &["bench", "latency", "-t", "t", "-c", "5", "--json"], b"");
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&measured).unwrap()["records"], 5);
+}
+
 /// A group is found by the hash of its name over all of them.
 #[test]
 fn the_topic_of_groups_gets_no_more_partitions() {

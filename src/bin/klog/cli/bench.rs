@@ -53,7 +53,7 @@ pub const VERB: Verb = Verb {
         Verb {
             name: "latency",
             about: "How long a record takes from a producer to a consumer that waits for it",
-            more: "",
+            more: "Values have at least 16 bytes. What others write to the topic does not count.",
             examples: &[("klog bench latency --rate 5000 -c 50000", "ten seconds at 5000 records a second")],
             flags: &[
                 TOPIC,

@@ -24,8 +24,10 @@ use crate::signals::Stop;
 /// The longest time that a histogram tells apart, in microseconds.
 const LATENCY_MAX_US: u64 = 60_000_000;
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
-/// A value that carries its time has at least so many bytes.
-const STAMP_BYTES: usize = 8;
+/// A value that carries the mark of its run and its time has at least so many bytes.
+const STAMP_BYTES: usize = 16;
+/// Values come again after so many bytes: more than a batch has, or a codec would pack them to next to nothing.
+const LETTERS_BYTES: usize = 2 << 20;
 /// A record that did not come by then is lost.
 const LOST_AFTER: Duration = Duration::from_secs(30);
 const CUT: &str = "a signal came before the end of the measurement";
@@ -135,13 +137,13 @@ impl Place {
     }
 
     fn load(&mut self, load: &Load, talk: Talk) -> anyhow::Result<Outcome> {
+        let letters = letters(load.size);
         let began = Instant::now();
         let tally = Arc::new(Mutex::new(Tally { latencies: histogram()?, stored: 0, failed: 0, reason: None }));
         let shared = Arc::clone(&tally);
         let producer = self.session.enter(|| Producer::new(&self.session.client, move |deliveries| lock(&shared).take(deliveries, began)));
         let mut writer = self.session.wait(producer.topic(&self.topic))?;
         let mut progress = talk.progress("produced", Some(load.count), Unit::Records);
-        let letters = letters(load.size);
         let mut pushed = 0;
         while pushed < load.count && !self.stop.asked() {
             if let Some(rate) = load.rate {
@@ -207,7 +209,10 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
         }
         let tps = place.partitions()?;
-        let ends = Ends::read_as(&place.session, &tps, place.session.client.config().consumer.isolation)?;
+        let mut ends = Ends::read_as(&place.session, &tps, place.session.client.config().consumer.isolation)?;
+        if let Some((_, error)) = ends.failed.pop() {
+            return Err(error.into());
+        }
         let total: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
         let mut consumer = place.session.enter(|| Consumer::new(&place.session.client));
         let began = Instant::now();
@@ -247,6 +252,7 @@ pub fn latency(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 impl Place {
     fn pass_through(&mut self, load: &Load, talk: Talk) -> anyhow::Result<Outcome> {
+        let letters = letters(load.size);
         let began = Instant::now();
         let tally = Arc::new(Mutex::new(Tally { latencies: histogram()?, stored: 0, failed: 0, reason: None }));
         let shared = Arc::clone(&tally);
@@ -263,28 +269,29 @@ impl Place {
         let mut progress = talk.progress("passed through", Some(load.count), Unit::Records);
         let mut latencies = histogram()?;
         let (mut pushed, mut arrived, mut last_news) = (0, 0, Instant::now());
-        let started = Instant::now();
-        let letters = letters(load.size);
+        // Others may write to the topic too.
+        let (mark, started) = (fastrand::u64(..).to_be_bytes(), Instant::now());
         while arrived + lock(&tally).failed < load.count && !self.stop.asked() {
             let due = started + Duration::from_secs_f64(pushed as f64 / f64::from(load.rate.unwrap_or(1000)));
             if pushed < load.count && due <= Instant::now() {
                 let mut value = value_at(&letters, load.size, pushed).to_vec();
-                value[..STAMP_BYTES].copy_from_slice(&micros(began).to_be_bytes());
+                value[..STAMP_BYTES].copy_from_slice([mark, micros(began).to_be_bytes()].as_flattened());
                 writer.push_blocking(&NewRecord { value: Some(&value), ..NewRecord::default() }, micros(began))?;
                 writer.nudge();
                 pushed += 1;
             }
             let wait = if pushed < load.count { due.saturating_duration_since(Instant::now()) } else { Duration::from_millis(200) };
             if let Some(event) = self.session.wait(consumer.poll(wait))? {
-                last_news = Instant::now();
                 each_record(event, |value| {
-                    let sent = value.first_chunk::<STAMP_BYTES>().map_or(0, |stamp| u64::from_be_bytes(*stamp));
-                    latencies.saturating_record(micros(began).saturating_sub(sent));
-                    arrived += 1;
+                    if let Some(sent) = value.strip_prefix(&mark).and_then(<[u8]>::first_chunk) {
+                        latencies.saturating_record(micros(began).saturating_sub(u64::from_be_bytes(*sent)));
+                        (arrived, last_news) = (arrived + 1, Instant::now());
+                    }
                     ControlFlow::Continue(())
                 })?;
                 progress.set(arrived);
-            } else if LOST_AFTER <= last_news.elapsed() {
+            }
+            if LOST_AFTER <= last_news.elapsed() {
                 break;
             }
         }
@@ -383,21 +390,15 @@ fn micros(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Enough letters that values cut out at different places are not alike.
+/// Random letters to cut values of this size from.
 fn letters(size: usize) -> Vec<u8> {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut letter = || {
-        // xorshift: any sequence that no codec sees through will do.
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        b'a' + (state % 26) as u8
-    };
-    (0..size + 4096).map(|_| letter()).collect()
+    let mut random = fastrand::Rng::with_seed(1);
+    (0..size + LETTERS_BYTES).map(|_| random.u8(b'a'..=b'z')).collect()
 }
 
+/// Each value lies behind the one before it.
 fn value_at(letters: &[u8], size: usize, number: u64) -> &[u8] {
-    let from = (number % 4096) as usize;
+    let from = (number.wrapping_mul(size as u64) % LETTERS_BYTES as u64) as usize;
     &letters[from..from + size]
 }
 
