@@ -125,6 +125,21 @@ fn members_keep_a_group_as_it_is_until_they_are_put_out() {
 }
 
 #[test]
+fn records_in_a_partition_without_a_commit_leave_the_lag_open() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["group", "reset", "g", "-t", "t:0", "--to", "earliest", "-y"], b"");
+    let (_member, mut stdout) = start(&node, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
+    let lag =
+        || serde_json::from_slice::<serde_json::Value>(&ok(&node, &["group", "list", "--json"], b"")).unwrap()["groups"][0]["lag"].take();
+    ok(&node, &["produce", "t", "-p", "0"], b"a\n");
+    stdout.read_line(&mut String::new()).unwrap();
+    assert_eq!(lag(), 1);
+    ok(&node, &["produce", "t", "-p", "1"], b"b\n");
+    assert!(lag().is_null());
+}
+
+#[test]
 fn a_group_can_be_watched() {
     let node = Node::start();
     read_three(&node);

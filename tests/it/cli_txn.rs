@@ -2,19 +2,25 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
 use klog::wire::codec::Records;
+use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
+use crate::terminal::Terminal;
 
 const BROKEN: &[u8] = b"{\"value\":\"x\"}\n{\"value\":\"y\"}\nno json\n";
 
@@ -27,9 +33,9 @@ fn writer(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut stdin = child.stdin.take().unwrap();
+    let (mut stdin, written) = (child.stdin.take().unwrap(), all(node, topic) + "a\nb\n");
     stdin.write_all(b"a\nb\n").unwrap();
-    until("what was written is in the log", LONG, || all(node, topic).ends_with("a\nb\n").then_some(()));
+    until("what was written is in the log", LONG, || (all(node, topic) == written).then_some(()));
     (child, stdin)
 }
 
@@ -195,6 +201,53 @@ fn open_transactions_are_aborted_by_their_ids() {
     fails(&klog(&node, &["txn", "abort", "-t", "open", "-p", "0", "-o", "0", "-y"], b""), 1, &["no open transaction begins at offset 0"]);
     fails(&klog(&node, &["txn", "abort"], b""), 2, &["klog txn hanging"]);
     fails(&klog(&node, &["txn", "list", "nobody"], b""), 1, &["no transactional id is 'nobody'"]);
+}
+
+#[test]
+fn what_is_committed_during_the_question_is_not_called_aborted() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "open"], b"");
+    let (child, stdin) = writer(&node, "open", "o");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", node.address(), "txn", "abort", "o"]);
+    let mut asking = Terminal::start(command);
+    asking.shows("[y/N]");
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+    asking.press("y\n");
+    asking.shows("ended meanwhile");
+    assert_eq!(asking.ended(), Some(1));
+}
+
+#[test]
+fn what_ends_while_coordinators_are_asked_does_not_hang() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "open"], b"");
+    for verb in ["hanging open --longer-than 0s", "abort -t open -p 0 -o 3 -y"] {
+        let (child, stdin) = writer(&watched.node, "open", "o");
+        let committed = all(&watched.node, "open");
+        watched.before(ApiKey::ListTransactions, move |_, klog| {
+            drop(stdin);
+            assert_eq!(ended(child).0, Some(0));
+            klog(&["consume", "open", "-c", &committed.lines().count().to_string()]);
+        });
+        let output = klog(&watched.node, &["txn"].into_iter().chain(verb.split(' ')).collect::<Vec<_>>(), b"");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains("no transaction hangs") || said.contains("has ended meanwhile"), "{output:?}");
+    }
+}
+
+#[test]
+fn a_commit_that_stays_undecided_tells_what_was_committed_before() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    let is_first = AtomicBool::new(true);
+    watched.answers_some(move |_: EndTxnRequest| {
+        let absent = EndTxnResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..EndTxnResponse::default() };
+        (!is_first.swap(false, Ordering::Relaxed)).then_some(absent)
+    });
+    let arguments = ["produce", "t", "--txn", "x", "--txn-every", "2", "-X", "default.api.timeout.ms=3000"];
+    fails(&klog(&watched.node, &arguments, b"a\nb\nc\n"), 1, &["committed before it: 2 records, 1 transaction"]);
 }
 
 /// Writes a transaction's record to partition 0 that the coordinator never hears of, as clients did that sent too late.

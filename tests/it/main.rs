@@ -7,6 +7,7 @@ mod admin;
 mod api_versions;
 mod between;
 mod broker;
+mod cli_absent;
 mod cli_consume;
 mod cli_far;
 mod cli_follow;

@@ -38,7 +38,7 @@ pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, ClusterInfo, CommittedOffset, ConfigEntry, ConfigKind, ConfigResource, ConfigSource,
     ConfigSynonym, CreatedTopic, CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata, Isr,
     ListedOffset, LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential,
-    TransactionFilter, TransactionInfo, TransactionListing,
+    TransactionFilter, TransactionInfo, TransactionListing, Unheard,
 };
 pub use config::{
     Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, PROPERTIES, ProducerConfig, Property,

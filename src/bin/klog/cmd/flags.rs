@@ -57,8 +57,9 @@ pub fn assignment(matches: &ArgMatches) -> Result<Vec<Vec<BrokerId>>, Failure> {
     let Some(list) = text(matches, "assign") else { return Ok(Vec::new()) };
     let broker = |id: &str| id.parse().ok().and_then(BrokerId::new);
     let assigned = list.split(',').map(|ids| ids.split(':').map(broker).collect::<Option<Vec<_>>>()).collect::<Option<Vec<_>>>();
-    assigned.ok_or_else(|| {
-        Failure::usage(format!("--assign {list}: not lists of broker ids")).hint("1:2,2:3 gives partition 0 to brokers 1 and 2")
+    let are_distinct = |ids: &Vec<BrokerId>| BTreeSet::from_iter(ids).len() == ids.len();
+    assigned.filter(|lists| lists.iter().all(are_distinct)).ok_or_else(|| {
+        Failure::usage(format!("--assign {list}: not lists of different broker ids")).hint("1:2,2:3 gives partition 0 to brokers 1 and 2")
     })
 }
 

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Each, by_topic, gone_anyway};
+use super::{Admin, ClientError, Each, Unheard, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
-use crate::client::{Client, Topics, together};
+use crate::client::internal::GROUPS_TOPIC;
+use crate::client::{Client, together};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
@@ -286,13 +287,12 @@ async fn groups_of(client: Client, broker: BrokerId, patience: Duration) -> Resu
 }
 
 impl Admin {
-    /// All groups, in order of name, of every broker that answers; the others are named with their reasons.
-    pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, BTreeMap<BrokerId, ClientError>), ClientError> {
-        self.client.metadata(Topics::None).await?;
-        let brokers: Vec<BrokerId> = self.client.cluster().brokers.keys().copied().collect();
-        let (mut groups, mut failed) = (Vec::new(), BTreeMap::new());
+    /// All groups, in order of name, of every coordinator that is there and answers; the others are named with their reasons.
+    pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, Unheard), ClientError> {
+        let coordinators = self.coordinators(GROUPS_TOPIC).await?;
+        let (mut groups, mut failed) = (Vec::new(), coordinators.absent());
         let mut asked = JoinSet::new();
-        for broker in brokers {
+        for broker in coordinators.brokers {
             let (client, patience) = (self.client.clone(), self.patience);
             asked.spawn(async move { (broker, groups_of(client, broker, patience).await) });
         }

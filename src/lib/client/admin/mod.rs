@@ -25,11 +25,12 @@ pub use reassign::Reassignment;
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{Client, ClientError};
-use crate::types::{BrokerId, TopicPartition};
+use super::{Client, ClientError, PartitionInfo, Topics};
+use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::error::ErrorCode;
 
@@ -46,6 +47,33 @@ pub struct Admin {
 
 /// The result for one of many things.
 type Each<K, T> = Vec<(K, Result<T, ClientError>)>;
+
+/// Brokers whose share of a list is missing, and why.
+pub type Unheard = BTreeMap<BrokerId, ClientError>;
+
+/// Who is asked for a list of groups or of transactions.
+struct Coordinators {
+    brokers: Vec<BrokerId>,
+    topic: TopicName,
+    partitions: Vec<PartitionInfo>,
+}
+
+impl Coordinators {
+    /// Those that have a partition which none of the brokers leads: what is kept there is in nobody's list, and nobody says so.
+    fn absent(&self) -> Unheard {
+        let unled = self.partitions.iter().filter(|partition| partition.leader.is_none_or(|leader| !self.brokers.contains(&leader)));
+        let absent = |partition: &PartitionInfo| {
+            let tp = TopicPartition { topic: self.topic.clone(), partition: partition.index };
+            Some((*partition.in_sync.iter().chain(&partition.replicas).next()?, ClientError::NoLeader { tp }))
+        };
+        unled.rev().filter_map(absent).collect()
+    }
+
+    fn is_led_as(&self, other: &Coordinators) -> bool {
+        let lead = |partition: &PartitionInfo| (partition.leader, partition.epoch);
+        self.partitions.iter().map(lead).eq(other.partitions.iter().map(lead))
+    }
+}
 
 impl Admin {
     /// Questions to brokers that are missing or silent are tried for that long.
@@ -67,6 +95,15 @@ impl Admin {
             setting: "default.api.timeout.ms",
         };
         tokio::time::timeout(patience, client.call(broker, &request)).await.unwrap_or_else(|_| Err(late()))
+    }
+
+    /// The brokers, and who of them coordinates by the partitions of that internal topic. It is missing where nobody has needed it yet, and
+    /// for who may not see it.
+    async fn coordinators(&self, topic: &str) -> Result<Coordinators, ClientError> {
+        let topic = TopicName::new(topic)?;
+        let cluster = self.client.metadata(Topics::Named(std::slice::from_ref(&topic))).await?;
+        let partitions = cluster.topics.get(&topic).map(|topic| topic.partitions.clone()).unwrap_or_default();
+        Ok(Coordinators { brokers: cluster.brokers.keys().copied().collect(), topic, partitions })
     }
 
     fn timeout_ms(&self) -> i32 {
@@ -91,13 +128,13 @@ impl Admin {
                 if let Some(error) = called.as_ref().err().filter(|error| error.is_retriable()) {
                     unsure.fetch_or(!error.is_connecting(), Ordering::Relaxed);
                     // The controller that we know may be gone, and another in its place.
-                    self.client.ask_metadata(super::Topics::None, false).await?;
+                    self.client.ask_metadata(Topics::None, false).await?;
                 }
                 let response = called?;
                 if moved(&response) {
                     // One that lost its office amid the change may have had it committed.
                     unsure.store(true, Ordering::Relaxed);
-                    self.client.ask_metadata(super::Topics::None, false).await?;
+                    self.client.ask_metadata(Topics::None, false).await?;
                     return Err(ClientError::broker(R::KEY.name(), ErrorCode::NotController, None));
                 }
                 Ok((response, unsure.load(Ordering::Relaxed)))
@@ -118,7 +155,7 @@ fn gone_anyway(done: Result<(), ClientError>, unsure: bool, missing: ErrorCode) 
 
 /// Groups what is asked of each partition by topic, in order.
 pub(crate) fn by_topic<T: Clone>(items: &[(TopicPartition, T)]) -> Vec<(String, Vec<(i32, T)>)> {
-    let mut topics = std::collections::BTreeMap::<&TopicPartition, &T>::new();
+    let mut topics = BTreeMap::<&TopicPartition, &T>::new();
     topics.extend(items.iter().map(|(tp, item)| (tp, item)));
     let mut grouped: Vec<(String, Vec<(i32, T)>)> = Vec::new();
     for (tp, item) in topics {

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Each, by_topic};
+use super::{Admin, ClientError, Each, Unheard, by_topic};
 use crate::client::coordinator::Coordinated;
 use crate::client::error::is_retriable;
-use crate::client::{Lane, Target, Topics};
+use crate::client::internal::TRANSACTIONS_TOPIC;
+use crate::client::{Lane, Target};
 use crate::types::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::api::k27_write_txn_markers::{
@@ -88,10 +89,22 @@ impl TransactionInfo {
 }
 
 impl Admin {
-    /// Transactional ids of every coordinator, in order. Fails with [`ClientError::Unsupported`] where a broker cannot filter by time.
-    pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<Vec<TransactionListing>, ClientError> {
-        self.client.metadata(Topics::None).await?;
-        let brokers: Vec<BrokerId> = self.client.cluster().brokers.keys().copied().collect();
+    /// Transactional ids of every coordinator that is there, in order, and the others. Fails where one does not answer, and with
+    /// [`ClientError::Unsupported`] where a broker cannot filter by time.
+    pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<(Vec<TransactionListing>, Unheard), ClientError> {
+        let list = async || {
+            let coordinators = self.coordinators(TRANSACTIONS_TOPIC).await?;
+            let listed = self.transactions_of(&coordinators.brokers, filter).await?;
+            // What has moved to a broker that was asked before is in no answer.
+            match self.coordinators(TRANSACTIONS_TOPIC).await?.is_led_as(&coordinators) {
+                true => Ok((listed, coordinators.absent())),
+                false => Err(ClientError::broker("the coordinators of transactions", ErrorCode::NotCoordinator, None)),
+            }
+        };
+        self.client.retry("ListTransactions", list).await
+    }
+
+    async fn transactions_of(&self, brokers: &[BrokerId], filter: &TransactionFilter) -> Result<Vec<TransactionListing>, ClientError> {
         let duration = |longest: Duration| i64::try_from(longest.as_millis()).unwrap_or(i64::MAX);
         let request = ListTransactionsRequest {
             state_filters: filter.states.clone(),
@@ -100,16 +113,9 @@ impl Admin {
             ..ListTransactionsRequest::default()
         };
         let mut listed = Vec::new();
-        for broker in brokers {
-            let response = self
-                .client
-                .retry("ListTransactions", async || {
-                    let connection = self.client.connection(Target::Broker(broker), Lane::General).await?;
-                    let response = connection.call(&request).await?;
-                    ClientError::check(|| format!("broker {broker}"), response.error_code, None)?;
-                    Ok(response)
-                })
-                .await?;
+        for &broker in brokers {
+            let response = self.client.connection(Target::Broker(broker), Lane::General).await?.call(&request).await?;
+            ClientError::check(|| format!("broker {broker}"), response.error_code, None)?;
             // Brokers measure from the last transaction of an id, also where it has ended.
             let counts = |state: &ListedState| filter.open_longer_than.is_none() || !is_ended(&state.transaction_state);
             listed.extend(response.transaction_states.into_iter().filter(counts).map(|state| TransactionListing {

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ArgMatches;
 use klog::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
-use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
+use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::cmd::flags::{names, patterns};
 use crate::cmd::place::Ends;
 use crate::cmd::topic::Missing;
-use crate::exit::{Failure, of_client};
+use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::count_of;
 use crate::session::Session;
@@ -48,20 +48,8 @@ fn positions(session: &Session, group: &str) -> anyhow::Result<BTreeMap<TopicPar
 /// The groups of all brokers.
 fn list_all(session: &Session) -> Result<(Vec<GroupListing>, Vec<Missing>), ClientError> {
     let (groups, failed) = session.wait(session.client.admin().list_groups())?;
-    let missing = missing_of(failed, groups.is_empty())?;
+    let missing = Missing::of_brokers(failed, "groups", groups.is_empty())?;
     Ok((groups, missing))
-}
-
-/// What a broker that does not answer coordinates is missing, and the others' groups are shown. Where there are none, it is all that is told.
-fn missing_of(mut failed: BTreeMap<BrokerId, ClientError>, none_found: bool) -> Result<Vec<Missing>, ClientError> {
-    if none_found && let Some((_, error)) = failed.pop_first() {
-        return Err(error);
-    }
-    let missing = |(broker, error): (BrokerId, ClientError)| {
-        let message = format!("the groups that broker {broker} coordinates are not known: {error}");
-        Missing { name: format!("those of broker {broker}"), failure: of_client(&error, message) }
-    };
-    Ok(failed.into_iter().map(missing).collect())
 }
 
 /// Groups by name, or by patterns with `-r`; all of them where none is named.
@@ -86,6 +74,12 @@ pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<Stri
 struct Described {
     info: GroupInfo,
     committed: BTreeMap<TopicPartition, CommittedOffset>,
+}
+
+/// All partitions that a group has committed in, or that its members have.
+pub fn partitions_of(info: Option<&GroupInfo>, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> BTreeSet<TopicPartition> {
+    let assigned = info.into_iter().flat_map(|info| &info.members).flat_map(|member| &member.assigned);
+    committed.keys().chain(assigned).cloned().collect()
 }
 
 /// Each of these groups, or why not.
@@ -152,9 +146,11 @@ impl Lags {
         self.ends.of(tp).map(|(start, end)| lag_of(start, end, committed))
     }
 
-    /// The sum over all partitions that there are; `None` where one of them is not known, or none is there.
-    pub fn total(&self, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> Option<i64> {
-        if committed.keys().any(|tp| self.untold.contains(tp)) {
+    /// The sum over all partitions that there are; `None` where one of them is not known, or none is there. Of records in a member's
+    /// partition without a commit nobody knows how many it has still to read.
+    pub fn total(&self, info: Option<&GroupInfo>, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> Option<i64> {
+        let is_unplaced = |tp| !committed.contains_key(tp) && self.ends.of(tp).is_some_and(|(start, end)| start < end);
+        if partitions_of(info, committed).iter().any(|tp| self.untold.contains(tp) || is_unplaced(tp)) {
             return None;
         }
         let lags = committed.iter().filter_map(|(tp, committed)| self.lag(tp, committed.offset));
@@ -176,15 +172,6 @@ fn lag_of(start: Offset, end: Offset, committed: Offset) -> i64 {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_broker_that_does_not_answer_is_told() {
-        let failed = || (1..=2).map(|id| (BrokerId::new(id).unwrap(), ClientError::Closed("connection"))).collect();
-        let names = |missing: Vec<Missing>| missing.into_iter().map(|missing| missing.name).collect::<Vec<_>>();
-        assert_eq!(names(missing_of(failed(), false).unwrap()), ["those of broker 1", "those of broker 2"]);
-        assert!(missing_of(failed(), true).is_err());
-        assert!(missing_of(BTreeMap::new(), true).unwrap().is_empty());
-    }
 
     #[test]
     fn lag_is_what_can_still_be_read() {

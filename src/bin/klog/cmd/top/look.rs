@@ -10,7 +10,7 @@ use klog::types::{BrokerId, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
-use crate::cmd::group::Lags;
+use crate::cmd::group::{Lags, partitions_of};
 use crate::cmd::place::Ends;
 
 /// Which topics are looked at.
@@ -164,16 +164,15 @@ async fn describe(admin: &Admin, group: String) -> (String, Said) {
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
-    let tps = groups.iter().flat_map(|(_, said)| said.committed.keys()).cloned().collect();
+    let tps = groups.iter().flat_map(|(_, said)| partitions_of(said.info.as_ref(), &said.committed)).collect();
     let lags = Lags::ask(&client.admin(), &client.cluster(), &tps).await?;
     let look = |said: &Said| {
-        let lag = lags.total(&said.committed);
         let counted = said.committed.iter().filter(|(tp, _)| lags.end(tp).is_some());
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),
-            lag,
-            committed: lag.map(|_| counted.map(|(_, committed)| committed.offset.get()).fold(0, i64::saturating_add)),
+            lag: lags.total(said.info.as_ref(), &said.committed),
+            committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
         }
     };
     Ok(groups.iter().map(|(name, said)| (name.clone(), look(said))).collect())

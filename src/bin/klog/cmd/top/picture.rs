@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klog::client::TopicInfo;
 use klog::cluster::{NodeStatus, Role, Status};
-use klog::types::{BrokerId, Offset, TopicName};
+use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::cluster::status::state_of;
@@ -72,8 +72,8 @@ pub struct GroupLook {
     pub members: Option<usize>,
     /// How many records it has still to read.
     pub lag: Option<i64>,
-    /// The sum of what it committed, by which it shows how fast it reads.
-    pub committed: Option<i64>,
+    /// What it committed, by which it shows how fast it reads.
+    pub committed: BTreeMap<TopicPartition, Offset>,
 }
 
 /// What is shown.
@@ -305,8 +305,10 @@ impl TopicRow {
 
 impl GroupRow {
     fn of(name: &str, before: Option<&GroupLook>, now: &GroupLook, seconds: Option<f64>) -> GroupRow {
-        let read = || Some((now.committed? - before?.committed?).max(0) as f64 / seconds?);
-        GroupRow { name: name.to_owned(), look: now.clone(), read_per_second: read() }
+        // A partition's first commit does not say where reading began.
+        let read = |(tp, offset): (&TopicPartition, &Offset)| Some((*offset - *before?.committed.get(tp)?).get().max(0) as f64 / seconds?);
+        let read_per_second = now.committed.iter().filter_map(read).reduce(|sum, part| sum + part);
+        GroupRow { name: name.to_owned(), look: now.clone(), read_per_second }
     }
 
     /// Its cells.
@@ -378,9 +380,14 @@ pub mod tests {
         (name, TopicLook { info, extents: vec![Extent { offsets, bytes: Some(bytes) }] })
     }
 
+    fn tp(partition: i32) -> TopicPartition {
+        TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex::new(partition).unwrap() }
+    }
+
     pub fn look(seconds: u64, topics: Vec<(TopicName, TopicLook)>, groups: &[(&str, i64, i64)]) -> Look {
         let group = |(name, lag, committed): &(&str, i64, i64)| {
-            let look = GroupLook { state: Some("Stable".to_owned()), members: Some(1), lag: Some(*lag), committed: Some(*committed) };
+            let committed = [(tp(0), Offset::new(*committed).unwrap())].into();
+            let look = GroupLook { state: Some("Stable".to_owned()), members: Some(1), lag: Some(*lag), committed };
             ((*name).to_owned(), look)
         };
         Look {
@@ -411,6 +418,13 @@ pub mod tests {
         assert_eq!(picture.title, "2 brokers  2 partitions, 0 lack a replica  255 records/s  1.0 KiB/s");
         assert_eq!(picture.json()["topics"][0]["records_per_second"], 250.0);
         assert_eq!(picture.json()["groups"][1]["read_per_second"], 20.0);
+    }
+
+    #[test]
+    fn a_first_commit_is_no_reading() {
+        let (before, mut now) = (look(0, Vec::new(), &[("g", 0, 10)]), look(1, Vec::new(), &[("g", 0, 15)]));
+        now.groups.get_mut("g").unwrap().committed.insert(tp(1), Offset::new(50_000).unwrap());
+        assert_eq!(GroupRow::of("g", before.groups.get("g"), &now.groups["g"], Some(1.0)).read_per_second, Some(5.0));
     }
 
     #[test]

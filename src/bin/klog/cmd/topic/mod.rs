@@ -12,11 +12,12 @@ pub mod offsets;
 pub mod replicas;
 pub mod trim;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{TopicInfo, Topics};
-use klog::types::TopicName;
+use klog::client::{ClientError, ErrorCode, TopicInfo, Topics, Unheard};
+use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::flags::{names, patterns};
@@ -33,6 +34,32 @@ pub struct Missing {
     pub name: String,
     /// Why.
     pub failure: Failure,
+}
+
+impl Missing {
+    /// The `things` that these brokers coordinate; those of the others are shown. Where there are none, it is all that is told.
+    pub fn of_brokers(mut unheard: Unheard, things: &str, none_found: bool) -> Result<Vec<Missing>, ClientError> {
+        if none_found && let Some((_, error)) = unheard.pop_first() {
+            return Err(error);
+        }
+        let missing = |(broker, error): (BrokerId, ClientError)| {
+            let message = format!("the {things} that broker {broker} coordinates are not known: {error}");
+            Missing { name: format!("those of broker {broker}"), failure: crate::exit::of_client(&error, message) }
+        };
+        Ok(unheard.into_iter().map(missing).collect())
+    }
+}
+
+/// Which of the partitions of `-p` these topics lack. Of topics that were not named, those partitions count that there are.
+pub fn lacking(matches: &ArgMatches, topics: &[TopicInfo], wanted: Option<&BTreeSet<i32>>) -> Vec<Missing> {
+    let are_named = !names(matches, "topic").is_empty() && !matches.get_flag("regex");
+    let indexes = wanted.into_iter().flatten().filter(|_| are_named).filter_map(|number| PartitionIndex::new(*number));
+    let lacks = |(topic, partition): (&TopicInfo, PartitionIndex)| {
+        let tp = topic.partition(partition).is_none().then(|| TopicPartition { topic: topic.name.clone(), partition })?;
+        let (name, error) = (tp.to_string(), ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() });
+        Some(Missing { name, failure: crate::exit::explain(&error.into()) })
+    };
+    topics.iter().flat_map(|topic| indexes.clone().map(move |index| (topic, index))).filter_map(lacks).collect()
 }
 
 /// Topics by name, or by patterns with `-r`; all of them where none is named.
@@ -61,8 +88,6 @@ pub fn find(session: &Session, matches: &ArgMatches, internal: bool) -> anyhow::
 }
 
 fn unknown(cluster: &klog::client::Cluster, name: &TopicName) -> Failure {
-    use klog::client::ClientError;
-    use klog::client::ErrorCode;
     let error = match cluster.failed.get(name.as_str()) {
         Some(ErrorCode::UnknownTopicOrPartition) | None => ClientError::UnknownTopic { topic: name.clone() },
         Some(code) => ClientError::broker(format!("topic '{name}'"), *code, None),
@@ -84,4 +109,19 @@ fn find_by(session: &Session, patterns: &[(String, Regex)], internal: bool) -> a
     });
     let missing = missing.collect();
     Ok((found, missing))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_broker_that_does_not_answer_is_told() {
+        let unheard = || (1..=2).map(|id| (BrokerId::new(id).unwrap(), ClientError::Closed("connection"))).collect();
+        let names = |missing: Vec<Missing>| missing.into_iter().map(|missing| missing.name).collect::<Vec<_>>();
+        assert_eq!(names(Missing::of_brokers(unheard(), "groups", false).unwrap()), ["those of broker 1", "those of broker 2"]);
+        assert!(Missing::of_brokers(unheard(), "groups", true).is_err());
+        assert!(Missing::of_brokers(Unheard::new(), "groups", true).unwrap().is_empty());
+    }
 }

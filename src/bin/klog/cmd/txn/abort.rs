@@ -1,11 +1,11 @@
 //! `klog txn abort`: open transactions by transactional id, and hanging ones by where they begin.
 
 use clap::ArgMatches;
-use klog::client::{ActiveProducer, ClientError};
+use klog::client::{ActiveProducer, ClientError, TransactionInfo};
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
-use super::hanging::Known;
+use super::hanging::{Known, still_open};
 use crate::cmd::flags::{names, number, text};
 use crate::exit::Failure;
 use crate::output::Talk;
@@ -37,26 +37,43 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
     let mut open = Vec::new();
     for (id, info) in session.wait(admin.describe_transactions(ids))? {
         match info {
-            Ok(info) if info.is_open() => open.push(id),
+            Ok(info) if info.is_open() => open.push(info),
             Ok(_) => report.add(vec![id.clone(), "nothing was open".into()], json!({ "transactional_id": id, "aborted": false })),
             Err(error) => report.fail(json!({ "transactional_id": id }), error),
         }
     }
     if matches.get_flag("dry-run") {
-        for id in &open {
+        for TransactionInfo { id, .. } in &open {
             report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false }));
         }
     } else if !open.is_empty() {
-        let question = format!("Abort what {} wrote, and fence the producers?", open.join(", "));
-        session.confirm(talk, &question, matches.get_flag("yes"))?;
-        for id in &open {
-            match session.wait(admin.fence_producer(id)) {
+        let (names, is_sure) = (open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", "), matches.get_flag("yes"));
+        session.confirm(talk, &format!("Abort what {names} wrote, and fence the producers?"), is_sure)?;
+        for info @ TransactionInfo { id, .. } in &open {
+            // An answer takes its time, and who commits meanwhile is fenced without a word about that.
+            let checked = if is_sure { Ok(()) } else { check_open(&session, info) };
+            match checked.and_then(|()| Ok(session.wait(admin.fence_producer(id))?)) {
                 Ok(()) => report.add(vec![id.clone(), "aborted".into()], json!({ "transactional_id": id, "aborted": true })),
                 Err(error) => report.fail(json!({ "transactional_id": id }), error),
             }
         }
     }
     report.finish()
+}
+
+/// Fails unless this very transaction is open still.
+fn check_open(session: &Session, was: &TransactionInfo) -> anyhow::Result<()> {
+    for (id, now) in session.wait(session.client.admin().describe_transactions(std::slice::from_ref(&was.id)))? {
+        let now = now?;
+        if !now.is_open() || (now.producer, now.started) != (was.producer, was.started) {
+            return Err(ended_meanwhile(&format!("the transaction of '{id}'")).hint("with -y whichever is open is aborted").into());
+        }
+    }
+    Ok(())
+}
+
+fn ended_meanwhile(which: &str) -> Failure {
+    Failure::failed("unknown_transaction", format!("{which} has ended meanwhile, and may be committed: nothing was aborted"))
 }
 
 fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -93,6 +110,10 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
         &format!("Abort what producer {} wrote to {tp} from offset {offset} on?", producer.id),
         matches.get_flag("yes"),
     )?;
+    // The marker would end the producer's next transaction just as well.
+    if still_open(&session, vec![open])?.is_empty() {
+        return Err(ended_meanwhile(&format!("the transaction at offset {offset} of {tp}")).into());
+    }
     session.wait(admin.abort_in_partition(tp, &producer))?;
     report.add(row("aborted"), object(true));
     report.finish()

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::client::{ActiveProducer, ClientError, TransactionFilter, TransactionInfo};
-use klog::types::{PartitionIndex, ProducerId, TopicPartition};
+use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::cmd::flags::{partitions, text, texts};
+use crate::cmd::flags::{partitions, text};
 use crate::cmd::topic::{self, Missing};
-use crate::exit;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
@@ -54,16 +53,24 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     let known = Known::read(&session, &open)?;
-    let mut found = 0;
-    for (tp, producer) in open.iter().filter(|(tp, producer)| known.owner(tp, producer).is_none()) {
-        found += 1;
-        report.add(row(tp, producer), object(tp, producer));
-    }
+    open.retain(|(tp, producer)| known.owner(tp, producer).is_none());
+    let hanging = still_open(&session, open)?;
+    hanging.iter().for_each(|(tp, producer)| report.add(row(tp, producer), object(tp, producer)));
     finish(report, missing)?;
-    if found == 0 {
+    if hanging.is_empty() {
         talk.note("no transaction hangs");
     }
     Ok(())
+}
+
+/// Those that have not ended since: coordinators do not know a transaction either that they have just ended.
+pub fn still_open(session: &Session, mut open: Vec<Open>) -> Result<Vec<Open>, ClientError> {
+    let tps: BTreeSet<TopicPartition> = open.iter().map(|(tp, _)| tp.clone()).collect();
+    for (described, now) in session.wait(session.client.admin().describe_producers(&Vec::from_iter(tps)))? {
+        let now = now?;
+        open.retain(|(tp, was)| *tp != described || now.iter().any(|is| (is.id, is.open_from) == (was.id, was.open_from)));
+    }
+    Ok(open)
 }
 
 fn is_silent(producer: &ActiveProducer, before: i64) -> bool {
@@ -84,10 +91,14 @@ impl Known {
             return Ok(Known { transactions: BTreeMap::new() });
         }
         let filter = TransactionFilter { producer_ids: producer_ids.into_iter().collect(), ..TransactionFilter::default() };
-        let ids: Vec<String> = session.wait(admin.list_transactions(&filter))?.into_iter().map(|listing| listing.id).collect();
+        let (listed, mut unheard) = session.wait(admin.list_transactions(&filter))?;
+        // Without an answer nobody can say that a transaction hangs.
+        if let Some((_, error)) = unheard.pop_first() {
+            return Err(error);
+        }
+        let ids: Vec<String> = listed.into_iter().map(|listing| listing.id).collect();
         let mut transactions = BTreeMap::new();
         for (_, info) in session.wait(admin.describe_transactions(&ids))? {
-            // Without an answer nobody can say that a transaction hangs.
             let info = info?;
             transactions.extend(info.producer.map(|(id, _)| (id, info)));
         }
@@ -103,17 +114,9 @@ impl Known {
 fn chosen(session: &Session, matches: &ArgMatches, internal: bool) -> anyhow::Result<(Vec<TopicPartition>, Vec<Missing>)> {
     let wanted = partitions(matches, "partitions")?;
     let (topics, mut missing) = topic::find(session, matches, internal)?;
+    missing.extend(topic::lacking(matches, &topics, wanted.as_ref()));
     let mut tps = Vec::new();
     for topic in topics {
-        // Of topics that were not named, those partitions count that there are.
-        let named = !texts(matches, "topic").is_empty() && !matches.get_flag("regex");
-        for index in wanted.iter().flatten().filter(|_| named).filter_map(|number| PartitionIndex::new(*number)) {
-            if topic.partition(index).is_none() {
-                let tp = TopicPartition { topic: topic.name.clone(), partition: index };
-                let error = ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() };
-                missing.push(Missing { name: tp.to_string(), failure: exit::explain(&error.into()) });
-            }
-        }
         let all = topic.partitions.iter().map(|partition| partition.index);
         let fits = all.filter(|index| wanted.as_ref().is_none_or(|wanted| wanted.contains(&index.get())));
         tps.extend(fits.map(|partition| TopicPartition { topic: topic.name.clone(), partition }));

@@ -97,7 +97,8 @@ fn find(session: &Session, matches: &ArgMatches, filter: &TransactionFilter) -> 
             patterns(&named.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().iter().map(String::as_str).collect::<Vec<_>>())?
         }
     };
-    let all = session.wait(session.client.admin().list_transactions(filter))?;
+    let (all, unheard) = session.wait(session.client.admin().list_transactions(filter))?;
+    let unheard = Missing::of_brokers(unheard, "transactions", all.is_empty())?;
     let fits = |listing: &TransactionListing| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(&listing.id));
     let found: Vec<TransactionListing> = all.into_iter().filter(fits).collect();
     // With filters a name that is left out may well be there.
@@ -110,6 +111,6 @@ fn find(session: &Session, matches: &ArgMatches, filter: &TransactionFilter) -> 
         failure: Failure::failed("unknown_transactional_id", format!("no transactional id is '{name}'"))
             .hint("klog txn list shows what there is"),
     });
-    let missing = missing.collect();
+    let missing = unheard.into_iter().chain(missing).collect();
     Ok((found, missing))
 }

@@ -10,7 +10,7 @@ use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo,
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
-use super::find;
+use super::{find, lacking};
 use crate::cmd::flags::{self, assignment, number, text, texts};
 use crate::exit::Failure;
 use crate::output::{Talk, Unit};
@@ -58,7 +58,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (topics, missing) = find(&session, matches, true)?;
     let wanted = |partition: &PartitionInfo| partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()));
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "from", "to", "result"]);
-    for missing in missing {
+    for missing in missing.into_iter().chain(lacking(matches, &topics, partitions.as_ref())) {
         report.fail(json!({ "topic": missing.name }), missing.failure);
     }
     let tps: Vec<TopicPartition> =
@@ -77,6 +77,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                         None => moves.push(each),
                     }
                 }
+            }
+            let added = moves.iter().flat_map(|each| each.to.iter().filter(|id| !each.from.contains(id)));
+            for id in added.filter(|id| !cluster.brokers.contains_key(id)).collect::<BTreeSet<_>>() {
+                talk.warn(format!("there is no live broker {id}: a move waits for one that is down, and is refused where there is none"));
             }
             do_moves(&session, &moves, matches, talk, wait, &mut report)?;
         }

@@ -1,0 +1,64 @@
+//! What verbs say while a node is gone that had the only replica of something: never that there is nothing.
+
+use std::io::Write;
+use std::process::Stdio;
+
+use serde_json::Value;
+
+use crate::cluster_local::Place;
+use crate::support::{LONG, until};
+
+/// Three nodes, with one replica of what coordinators keep.
+fn cluster() -> Place {
+    let place = Place::new();
+    let one = ["offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+    place.cluster(&format!("up -d -n 3 --port auto {}", one.map(|key| format!("--set {key}=1")).join(" "))).good();
+    place
+}
+
+fn words(text: &str) -> Vec<&str> {
+    text.split(' ').collect()
+}
+
+/// Stops it, and waits until the others go without it.
+fn stop(place: &Place, node: &Value) {
+    place.cluster(&format!("stop {node}")).good();
+    until("partitions are without a leader", LONG, || {
+        place
+            .klog(&words("topic describe __consumer_offsets __transaction_state --health offline --no-headers"))
+            .stdout
+            .lines()
+            .next()
+            .map(drop)
+    });
+}
+
+#[test]
+fn a_transaction_whose_coordinator_is_away_does_not_hang() {
+    let place = cluster();
+    place.klog(&words("topic create t -p 1 -r 3")).good();
+    let mut writer = place.command(&words("produce t --txn x")).stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    writer.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
+    place.klog(&words("consume t -c 1 -o 0 --isolation uncommitted")).good();
+    writer.kill().unwrap();
+    writer.wait().unwrap();
+    let listed: Value = serde_json::from_str(&place.klog(&words("txn list --json")).good().stdout).unwrap();
+    stop(&place, &listed["transactions"][0]["coordinator"]);
+    for verb in ["txn list", "txn hanging t --longer-than 0s", "txn abort -t t -p 0 -o 0 -y"] {
+        place.klog(&words(verb)).bad(1, &["__transaction_state-", "no leader"]);
+    }
+}
+
+#[test]
+fn what_a_node_took_with_it_is_missed() {
+    let place = cluster();
+    place.klog(&words("topic create t --assign 1,3")).good();
+    place.klog(&words("bench produce -t t -c 1")).good();
+    for group in ["a", "b", "c", "d", "e", "f"] {
+        place.klog(&["group", "reset", group, "-t", "t", "--to", "earliest", "-y"]).good();
+    }
+    stop(&place, &3.into());
+    place.klog(&words("group list --names")).bad(1, &["the groups that broker 3 coordinates are not known"]);
+    assert!(place.klog(&words("topic describe t --health under-min-isr --no-headers")).stdout.starts_with("t\t1\t"));
+    place.klog(&words("bench consume -t t -X default.api.timeout.ms=1000")).bad(1, &["t-1", "no leader"]);
+}
