@@ -145,9 +145,11 @@ mod tests {
             ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
             ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
             ("{a.password s3cret}\n", "a.password…: write a colon"),
-            ("{token=s3cret}\n", "token…: write a colon"),
-            ("{token=s3cret, token=s3cret}\n", "token… is there twice"),
-            ("{token=s3cret, [}\n", "did not find expected"),
+            ("{a.password !s3cret}\n", "a.password…: write a colon"),
+            ("wrong: 3\n  a.password=s3cret\n", "'3 a.password…: write a colon"),
+            ("wrong: 3\n  a.password s3cret\n", "'3 a.password…: write a colon"),
+            ("a.password:\n", "a.password has no value"),
+            ("my key:\n", "my key has no value"),
             ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
