@@ -213,7 +213,11 @@ impl Cluster {
         }
         let taking_back = async {
             let admin = self.state.client_without(id).await?.admin();
-            let (cancels, mut back) = (begun.before.keys().map(|tp| (tp.clone(), None)).collect::<Vec<_>>(), Vec::new());
+            // Where one has come to its end somebody may have begun another.
+            let ours: BTreeSet<&Move> = begun.moves.iter().filter(|(tp, _)| begun.before.contains_key(tp)).collect();
+            let moving = admin.list_reassignments(None).await?.into_iter().map(|moving| (moving.tp.clone(), moving.target()));
+            let cancels: Vec<_> = moving.filter(|moving| ours.contains(moving)).map(|(tp, _)| (tp, None)).collect();
+            let mut back = Vec::new();
             for (tp, taken_back) in admin.reassign(&cancels).await? {
                 match taken_back {
                     // The controller has forgotten the order of the replicas, and so who is preferred.

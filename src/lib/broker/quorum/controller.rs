@@ -401,7 +401,13 @@ impl Term<'_> {
         let members = self.node.quorum.roles.members();
         let driver = &self.node.quorum.driver;
         let (me, image) = (self.node.id(), self.node.image());
-        match change_of_members(&members, &image, &self.sent_away()) {
+        let (sent_away, mut heard) = (self.sent_away(), BTreeSet::from([me]));
+        if !members.voters.is_disjoint(&sent_away)
+            && let Ok(status) = self.node.quorum.status().await
+        {
+            heard.extend(status.progress.iter().filter(|(_, progress)| progress.active).map(|(id, _)| *id));
+        }
+        match change_of_members(&members, &image, &sent_away, &heard) {
             None => (),
             // A leader does not strike itself off: the next one does.
             Some(Change::Remove(id)) if id == me => drop(driver.give(DriverAsk::HandOver)),
@@ -414,8 +420,14 @@ impl Term<'_> {
 
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
-/// may be the only voter. A voter stays for as long as the others that serve are no majority without it: nobody could take it in again.
-fn change_of_members(members: &Members, image: &ClusterImage, sent_away: &BTreeSet<BrokerId>) -> Option<Change> {
+/// may be the only voter. A voter stays for as long as the others that serve are no majority without it: nobody could take it in again. Those
+/// that are to go too count where they are `heard` of.
+fn change_of_members(
+    members: &Members,
+    image: &ClusterImage,
+    sent_away: &BTreeSet<BrokerId>,
+    heard: &BTreeSet<BrokerId>,
+) -> Option<Change> {
     let is_member = |id: &BrokerId| members.voters.contains(id) || members.learners.contains(id);
     if let Some(missing) = image.brokers().map(|broker| broker.id).find(|id| !is_member(id)) {
         return Some(Change::AddLearner(missing));
@@ -428,8 +440,10 @@ fn change_of_members(members: &Members, image: &ClusterImage, sent_away: &BTreeS
     if (Voting { voters_count: staying_count, followers_count: heirs.clone().count() }).lacks_voter() {
         return heirs.next().map(Change::AddVoter);
     }
-    let others_elect = staying_count < 2 * members.voters.iter().filter(|id| serves(id)).count();
-    let voters = members.voters.iter().filter(|id| others_elect && goes(id));
+    let votes = |id: &BrokerId| serves(id) || (goes(id) && heard.contains(id));
+    let others_elect =
+        |id: &BrokerId| members.voters.len() <= 2 * members.voters.iter().filter(|other| *other != id && votes(other)).count();
+    let voters = members.voters.iter().filter(|id| goes(id) && others_elect(id));
     let mut gone = members.learners.iter().filter(|id| image.broker(**id).is_none()).chain(voters);
     gone.next().copied().map(Change::Remove)
 }
@@ -456,13 +470,15 @@ mod tests {
     fn an_odd_number_votes_where_somebody_can_take_a_place() {
         // Voters, those that follow, those that are registered, those that were sent away; what happens next.
         type Row = (&'static [i32], &'static [i32], &'static [i32], &'static [i32], Option<(&'static str, i32)>);
-        let rows: [Row; 16] = [
+        let rows: [Row; 17] = [
             (&[1, 2, 3], &[4], &[1, 2, 3, 4], &[], None),
             (&[1, 2, 3], &[], &[1, 2, 3, 4], &[], Some(("follows", 4))),
             (&[1, 2, 3], &[4], &[1, 2, 4], &[3], Some(("votes", 4))),
             (&[1, 2, 3, 4], &[], &[1, 2, 4], &[3], Some(("goes", 3))),
             (&[1, 2, 3], &[], &[1, 2], &[3], Some(("goes", 3))),
             (&[1, 2, 3], &[], &[1, 2], &[], None),
+            // Node 3 is not heard of.
+            (&[1, 2, 3], &[], &[1], &[2, 3], Some(("goes", 3))),
             // Node 2 does not serve.
             (&[1, 2, 3], &[], &[1], &[3], None),
             (&[1, 2, 3, 4], &[], &[1, 4], &[3], Some(("goes", 3))),
@@ -479,7 +495,7 @@ mod tests {
         for (voters, learners, registered, leaving, expected) in rows {
             let members = Members { voters: ids(voters), learners: ids(learners) };
             let image = image_of(registered);
-            let change = change_of_members(&members, &image, &ids(leaving)).map(|change| match change {
+            let change = change_of_members(&members, &image, &ids(leaving), &ids(&[1, 2])).map(|change| match change {
                 Change::AddLearner(id) => ("follows", id.get()),
                 Change::AddVoter(id) => ("votes", id.get()),
                 Change::Remove(id) => ("goes", id.get()),
