@@ -125,18 +125,17 @@ fn members_keep_a_group_as_it_is_until_they_are_put_out() {
 }
 
 #[test]
-fn records_in_a_partition_without_a_commit_leave_the_lag_open() {
+fn records_in_a_partition_without_a_commit_are_told_beside_the_lag() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "2"], b"");
     ok(&node, &["group", "reset", "g", "-t", "t:0", "--to", "earliest", "-y"], b"");
     let (_member, mut stdout) = start(&node, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
-    let lag =
-        || serde_json::from_slice::<serde_json::Value>(&ok(&node, &["group", "list", "--json"], b"")).unwrap()["groups"][0]["lag"].take();
-    ok(&node, &["produce", "t", "-p", "0"], b"a\n");
+    ok(&node, &["produce", "t", "-p", "1"], b"a\nb\n");
     stdout.read_line(&mut String::new()).unwrap();
-    assert_eq!(lag(), 1);
-    ok(&node, &["produce", "t", "-p", "1"], b"b\n");
-    assert!(lag().is_null());
+    for verb in ["list", "describe"] {
+        let output = klog(&node, &["group", verb, "g"], b"");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("has committed nothing, with 2 records"), "{output:?}");
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use klog::client::GroupMember;
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{Described, Lags, described, find, partitions_of};
+use super::{Described, Lags, described, find};
 use crate::output::{Talk, is_abandoned};
 use crate::report::{Report, or_dash};
 use crate::session::Session;
@@ -47,10 +47,11 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
             Err(error) => failed.push((name, error)),
         }
     }
-    let tps: BTreeSet<TopicPartition> = found.iter().flat_map(|group| partitions_of(Some(&group.info), &group.committed)).collect();
+    let tps: BTreeSet<TopicPartition> = found.iter().flat_map(Described::partitions).collect();
     let lags = Lags::read(session, &tps, talk)?;
     for group in &found {
         add(&mut report, group, &lags, talk.json);
+        lags.tell_uncounted(group, talk);
     }
     for (name, error) in failed {
         report.fail(json!({ "group": name }), error);
@@ -69,7 +70,7 @@ fn add(report: &mut Report, group: &Described, lags: &Lags, json: bool) {
     let owners: BTreeMap<&TopicPartition, &GroupMember> =
         group.info.members.iter().flat_map(|member| member.assigned.iter().map(move |tp| (tp, member))).collect();
     let mut objects = Vec::new();
-    for tp in partitions_of(Some(&group.info), &group.committed) {
+    for tp in group.partitions() {
         let committed = group.committed.get(&tp).map(|committed| committed.offset);
         let lag = committed.and_then(|committed| lags.lag(&tp, committed));
         let (end, owner) = (lags.end(&tp), owners.get(&tp));
@@ -105,7 +106,7 @@ fn add(report: &mut Report, group: &Described, lags: &Lags, json: bool) {
         let info = &group.info;
         let object = json!({
             "group": info.group, "state": info.state, "type": info.kind.as_str(), "protocol": info.protocol, "protocol_type": info.protocol_type,
-            "coordinator": info.coordinator.get(), "lag": lags.total(Some(info), &group.committed), "partitions": objects,
+            "coordinator": info.coordinator.get(), "lag": lags.total(&group.committed), "partitions": objects,
             "members": info.members_count().map(|_| info.members.iter().map(member).collect::<Vec<_>>()),
         });
         report.add(Vec::new(), object);

@@ -6,7 +6,7 @@ use clap::ArgMatches;
 use klog::types::TopicPartition;
 use serde_json::json;
 
-use super::{Described, Lags, described, find, partitions_of};
+use super::{Described, Lags, described, find};
 use crate::cmd::flags::names;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
@@ -26,8 +26,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let described = described(&session, &groups)?;
     let shown = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
-    let tps: BTreeSet<TopicPartition> = shown.flat_map(|group| partitions_of(Some(&group.info), &group.committed)).collect();
+    let tps: BTreeSet<TopicPartition> = shown.clone().flat_map(Described::partitions).collect();
     let lags = Lags::read(&session, &tps, talk)?;
+    shown.for_each(|group| lags.tell_uncounted(group, talk));
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
     let mut report = Report::new(talk, "groups", if names_only { &headers[..1] } else { headers });
     for (name, group) in described {
@@ -42,7 +43,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             report.add(vec![name.clone()], json!({ "group": name }));
             continue;
         }
-        let lag = lags.total(Some(&info), &committed);
+        let lag = lags.total(&committed);
         let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
         let of_whom = if info.is_of_consumers() { String::new() } else { format!("{}/", info.protocol_type) };

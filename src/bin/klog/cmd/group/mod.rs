@@ -76,10 +76,12 @@ struct Described {
     committed: BTreeMap<TopicPartition, CommittedOffset>,
 }
 
-/// All partitions that a group has committed in, or that its members have.
-pub fn partitions_of(info: Option<&GroupInfo>, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> BTreeSet<TopicPartition> {
-    let assigned = info.into_iter().flat_map(|info| &info.members).flat_map(|member| &member.assigned);
-    committed.keys().chain(assigned).cloned().collect()
+impl Described {
+    /// All that were committed or are assigned.
+    fn partitions(&self) -> BTreeSet<TopicPartition> {
+        let assigned = self.info.members.iter().flat_map(|member| &member.assigned);
+        self.committed.keys().chain(assigned).cloned().collect()
+    }
 }
 
 /// Each of these groups, or why not.
@@ -146,11 +148,19 @@ impl Lags {
         self.ends.of(tp).map(|(start, end)| lag_of(start, end, committed))
     }
 
-    /// The sum over all partitions that there are; `None` where one of them is not known, or none is there. Of records in a member's
-    /// partition without a commit nobody knows how many it has still to read.
-    pub fn total(&self, info: Option<&GroupInfo>, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> Option<i64> {
-        let is_unplaced = |tp| !committed.contains_key(tp) && self.ends.of(tp).is_some_and(|(start, end)| start < end);
-        if partitions_of(info, committed).iter().any(|tp| self.untold.contains(tp) || is_unplaced(tp)) {
+    /// Says what a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is well.
+    fn tell_uncounted(&self, group: &Described, talk: Talk) {
+        let without = group.partitions().into_iter().filter(|tp| !group.committed.contains_key(tp));
+        let count: u64 = without.filter_map(|tp| self.ends.of(&tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum();
+        if 0 < count && self.total(&group.committed).is_some() {
+            let (name, records) = (&group.info.group, count_of(count, "record"));
+            talk.warn(format!("the lag of group '{name}' leaves out partitions in which it has committed nothing, with {records}"));
+        }
+    }
+
+    /// The sum over all partitions that there are; `None` where one of them is not known, or none is there.
+    pub fn total(&self, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> Option<i64> {
+        if committed.keys().any(|tp| self.untold.contains(tp)) {
             return None;
         }
         let lags = committed.iter().filter_map(|(tp, committed)| self.lag(tp, committed.offset));

@@ -10,7 +10,7 @@ use klog::types::{BrokerId, TopicName, TopicPartition};
 use regex::Regex;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
-use crate::cmd::group::{Lags, partitions_of};
+use crate::cmd::group::Lags;
 use crate::cmd::place::Ends;
 
 /// Which topics are looked at.
@@ -164,14 +164,14 @@ async fn describe(admin: &Admin, group: String) -> (String, Said) {
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
-    let tps = groups.iter().flat_map(|(_, said)| partitions_of(said.info.as_ref(), &said.committed)).collect();
+    let tps = groups.iter().flat_map(|(_, said)| said.committed.keys()).cloned().collect();
     let lags = Lags::ask(&client.admin(), &client.cluster(), &tps).await?;
     let look = |said: &Said| {
         let counted = said.committed.iter().filter(|(tp, _)| lags.end(tp).is_some());
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),
-            lag: lags.total(said.info.as_ref(), &said.committed),
+            lag: lags.total(&said.committed),
             committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
         }
     };
