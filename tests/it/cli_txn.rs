@@ -294,6 +294,17 @@ fn hanging_transactions_are_found_and_ended() {
 }
 
 #[test]
+fn a_copy_says_what_an_open_transaction_holds_back() {
+    let node = Node::start();
+    ok(&node, &["produce", "open"], b"first\n");
+    let (child, stdin) = writer(&node, "open", "o");
+    fails(&klog(&node, &["topic", "copy", "open", "copy"], b""), 0, &["open-0 is copied up to offset 1 of 3"]);
+    fails(&klog(&node, &["mirror", node.address(), Node::start().address(), "-t", "open"], b""), 0, &["up to offset 1 of 3"]);
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+}
+
+#[test]
 fn a_copy_in_transactions_goes_on_where_it_was() {
     let node = Node::start();
     ok(&node, &["produce", "source"], lines(1..=10).as_bytes());

@@ -209,10 +209,7 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
         }
         let tps = place.partitions()?;
-        let mut ends = Ends::read_as(&place.session, &tps, place.session.client.config().consumer.isolation)?;
-        if let Some((_, error)) = ends.failed.pop() {
-            return Err(error.into());
-        }
+        let ends = Ends::read_as(&place.session, &tps, place.session.client.config().consumer.isolation)?.whole()?;
         let total: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
         let mut consumer = place.session.enter(|| Consumer::new(&place.session.client));
         let began = Instant::now();

@@ -74,6 +74,23 @@ impl Ends {
         Ok(read)
     }
 
+    /// An error unless every partition has said them.
+    pub fn whole(mut self) -> Result<Ends, ClientError> {
+        self.failed.pop().map_or(Ok(self), |(_, error)| Err(error))
+    }
+
+    /// Says where a copy up to these ends leaves out records that were `written` before they were asked for.
+    pub fn tell_held_back(&self, written: &Ends, talk: Talk) {
+        for (tp, (_, end)) in &self.known {
+            if let Some((_, last)) = written.of(tp).filter(|(_, last)| end < last) {
+                talk.warn(format!(
+                    "{tp} is copied up to offset {end} of {last}: a transaction is open there (klog txn producers {})",
+                    tp.topic
+                ));
+            }
+        }
+    }
+
     /// Start and end of a partition.
     pub fn of(&self, tp: &TopicPartition) -> Option<(Offset, Offset)> {
         self.known.get(tp).copied()

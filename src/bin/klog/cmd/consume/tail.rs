@@ -41,10 +41,7 @@ impl Windows {
     pub fn new(session: &Session, options: &Options, topics: &[TopicName], count: usize) -> anyhow::Result<Windows> {
         let isolation: Isolation = session.client.config().consumer.isolation;
         let tps = partitions(session, options, topics)?;
-        let mut ends = Ends::read_as(session, &tps, isolation)?;
-        if let Some((_, error)) = ends.failed.pop() {
-            return Err(error.into());
-        }
+        let ends = Ends::read_as(session, &tps, isolation)?.whole()?;
         let window = |tp: &TopicPartition| {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), Window { log_start, end, start: end, from: end, last: VecDeque::new(), fresh: VecDeque::new() }))

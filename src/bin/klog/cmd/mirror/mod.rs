@@ -157,10 +157,7 @@ impl Mirror {
     fn show(&self, topics: &[TopicInfo], target: &Cluster) -> anyhow::Result<()> {
         let mut report = Report::new(self.talk, "topics", &["topic", "partitions", "records", "target"]);
         let each = self.from.wait(try_together(topics.iter().map(|topic| place::ask_partitions(&self.from, topic.name.as_str(), None))))?;
-        let mut ends = Ends::read(&self.from, &each.concat())?;
-        if let Some((_, error)) = ends.failed.pop() {
-            return Err(error.into());
-        }
+        let ends = Ends::read(&self.from, &each.concat())?.whole()?;
         for (topic, tps) in topics.iter().zip(each) {
             let records: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
             let there = if target.topics.contains_key(&topic.name) { "is there" } else { "would be made" };
@@ -219,7 +216,9 @@ impl Mirror {
         let mut target = Ends::read(&self.to, &tps)?;
         let noted = self.noted(&tps, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
+        let written = if follow { Ends::default() } else { Ends::read(&self.from, &tps)? };
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
+        ends.tell_held_back(&written, self.talk);
         for (tp, error) in std::mem::take(&mut ends.failed) {
             if !is_gone(&error) {
                 return Err(error.into());

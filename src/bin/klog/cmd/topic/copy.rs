@@ -36,6 +36,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let replicas: Option<i16> = number(matches, "replicas")?;
     let session = Session::open_parallel(session::config(matches, talk)?)?;
     let source = session.wait(session.client.topic_now(&from, false))?;
+    let tps = place::partitions_of(&session, from.as_str(), None)?;
+    // Before the target is made: a source that does not answer leaves nothing behind.
+    let written = if matches.get_flag("no-records") { Ends::default() } else { Ends::read(&session, &tps)?.whole()? };
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
     let txn = text(matches, "txn");
@@ -87,16 +90,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
-    let tps = place::partitions_of(&session, from.as_str(), None)?;
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
     let mut relay = Relay::new(&session, &session, &routes, txn, talk)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
     let isolation: Isolation = session.client.config().consumer.isolation;
-    let mut ends = Ends::read_as(&session, &tps, isolation)?;
-    if let Some((_, error)) = ends.failed.pop() {
-        return Err(error.into());
-    }
+    let ends = Ends::read_as(&session, &tps, isolation)?.whole()?;
+    ends.tell_held_back(&written, talk);
     for (tp, committed) in &before {
         let Some((start, end)) = ends.of(tp) else { continue };
         // It is no topic that was made anew: brokers delete positions with their topic.
