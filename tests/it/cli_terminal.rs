@@ -130,3 +130,26 @@ fn a_cluster_in_the_foreground_shows_what_its_nodes_do() {
     live.ends();
     assert_eq!(place.state_of(1), "stopped");
 }
+
+#[test]
+fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
+    let node = Node::start();
+    let klog = |words: &str| drop(ok(&node, &words.split(' ').collect::<Vec<_>>(), b"a\nb\n"));
+    klog("produce t");
+    klog("group reset g -t t --to earliest -y");
+    for (asks, meanwhile) in [
+        ("group reset g --to +1", &["consume t -g g -e"][..]),
+        ("topic trim t -o end", &["topic delete t -y", "produce t"]),
+        ("topic delete t", &["topic delete t -y", "produce t"]),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["-b", node.address()]).args(asks.split(' '));
+        let mut asking = Terminal::start(command);
+        asking.shows("[y/N]");
+        meanwhile.iter().for_each(|words| klog(words));
+        asking.press("y\n");
+        asking.shows("was open");
+        assert_eq!(asking.ended(), Some(1), "{asks}");
+    }
+    assert_eq!(ok(&node, &["consume", "t", "-e"], b""), b"a\nb\n");
+}

@@ -32,6 +32,11 @@ pub const FAILED: u8 = 1;
 pub const USAGE: u8 = 2;
 
 impl Failure {
+    /// What a person has agreed to is not so any more.
+    pub fn outdated(what: &str) -> Failure {
+        Failure::failed("outdated", format!("{what} while the question was open: nothing was done")).hint("the same command asks anew")
+    }
+
     /// Something failed.
     pub fn failed(code: &'static str, message: impl Into<String>) -> Failure {
         Failure { code, message: message.into(), hint: None, status: FAILED }

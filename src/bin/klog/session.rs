@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource, Topics};
 use klog::cluster::{self, ClusterError};
+use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::cmd::cluster::failure;
@@ -53,10 +54,21 @@ impl Session {
         Ok(Session { runtime, named, told_when_slow: None, client })
     }
 
-    /// Asks before something is destroyed, and says whose brokers would do it.
+    /// Asks before something is destroyed, and says whose brokers would do it. The answer holds for the topics that were looked at before, not
+    /// for others that have got their names meanwhile.
     pub fn confirm(&self, talk: Talk, question: &str, yes: bool) -> Result<(), Failure> {
         let Named { brokers, by, .. } = &self.named;
-        talk.confirm(&format!("At {brokers} ({by}): {question}"), yes)
+        let before = self.client.cluster();
+        talk.confirm(&format!("At {brokers} ({by}): {question}"), yes)?;
+        let names: Vec<TopicName> = before.topics.keys().cloned().collect();
+        if yes || names.is_empty() {
+            return Ok(());
+        }
+        let now = self.wait(self.client.metadata(Topics::Named(&names))).map_err(|error| exit::explain(&error.into()))?;
+        match before.topics.values().find(|topic| now.is_remade(&topic.name, topic.id)) {
+            Some(topic) => Err(Failure::outdated(&format!("topic '{}' was deleted and made again", topic.name))),
+            None => Ok(()),
+        }
     }
 
     /// Runs something that needs to be inside of the runtime.

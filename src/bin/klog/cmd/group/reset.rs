@@ -83,6 +83,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.table(HEADERS, &rows)?;
     }
     session.confirm(talk, &format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition")), yes)?;
+    if !yes && super::positions(&session, group)? != committed {
+        return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
+    }
     // A position that is taken over as it is keeps the epoch by which a reader sees that the log was cut below it.
     let taken = match &target {
         Target::Current => committed.clone(),
@@ -191,10 +194,7 @@ fn plan(
         (Some(scope), Some(wanted)) => scope.iter().filter(|tp| wanted.contains_key(tp)).cloned().collect(),
         (None, wanted) => wanted.iter().flat_map(|wanted| wanted.keys().cloned()).collect(),
     };
-    let mut ends = Ends::read(session, &tps)?;
-    if let Some((_, error)) = ends.failed.pop() {
-        return Err(error.into());
-    }
+    let ends = Ends::read(session, &tps)?.whole()?;
     let Target::Edge(edge) = target else {
         let clamp = |tp: TopicPartition| {
             let (start, end) = ends.of(&tp)?;
