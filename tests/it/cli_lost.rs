@@ -206,7 +206,7 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
         let ended = through(&watched, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(says), "{words}: {ended:?}");
     }
-    lists_instead(&watched, -2);
+    (0..2).for_each(|_written_and_committed| lists_instead(&watched, -2));
     let (code, said) = through(&watched, "topic copy t c --txn id", b"");
     assert!(code == Some(1) && said.contains(twice), "{said}");
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
@@ -315,6 +315,20 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     let output = klog(&node, &["consume", "t", "-g", "g", "-e"], b"");
     assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("it is read from 3 on"), "{output:?}");
     check(&node, &["group", "export", "g"], "t,0,4\n");
+}
+
+#[test]
+fn a_password_of_which_the_broker_has_not_heard_goes_with_its_user() {
+    let watched = Watched::start();
+    ok(&watched.node, &["user", "create", "bob", "--mechanism", "SCRAM-SHA-256", "--password-stdin"], b"one\n");
+    let address = watched.node.address().to_owned();
+    watched.before(ApiKey::AlterUserScramCredentials, move |_, _| {
+        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["-b", &address, "user", "password", "bob", "--mechanism", "SCRAM-SHA-512"]);
+        command.env("KLOG_NEW_PASSWORD", "two").assert().success();
+    });
+    assert_eq!(through(&watched, "user delete bob -y", b"").0, Some(0));
+    check(&watched.node, &["user", "list", "--no-headers"], "");
 }
 
 /// Group `g` has read topic `t`, and the next `answers` questions about offsets are told its start: an end before the group's position.

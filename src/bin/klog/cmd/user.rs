@@ -117,12 +117,15 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "users", &["user", "mechanism", "result"]);
     for user in users {
         let deleted = session.wait(async {
-            let known = known(&admin, user).await?;
-            let gone = known.iter().map(|known| known.mechanism).filter(|mechanism| only.is_none_or(|only| only == *mechanism));
-            let gone: Vec<Mechanism> = gone.collect();
-            let changes: Vec<CredentialChange<'_>> = gone.iter().map(|mechanism| CredentialChange::Delete(*mechanism)).collect();
-            if !dry && !changes.is_empty() {
-                admin.alter_user(user, &changes).await?;
+            let (known, mut gone) = (known(&admin, user).await?, Vec::new());
+            for mechanism in Mechanism::ALL.into_iter().filter(|mechanism| only.is_none_or(|only| only == *mechanism)) {
+                // The broker that was asked may not have heard of the newest password, which must not stay.
+                let was_there = !dry
+                    && match admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await {
+                        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
+                        deleted => deleted.map(|()| true)?,
+                    };
+                gone.extend((was_there || known.iter().any(|known| known.mechanism == mechanism)).then_some(mechanism));
             }
             Ok::<_, ClientError>(gone)
         });
