@@ -71,7 +71,8 @@ fn cluster(node: &Node, page: &mut Page) {
     for partition in image.topics().flat_map(|topic| &topic.partitions) {
         offline += u32::from(partition.leader.is_none());
         here += u32::from(partition.replicas.contains(&me));
-        if partition.leader == Some(me) {
+        // Others count what was given to them meanwhile.
+        if partition.leader == Some(me) && !node.quorum.is_cut_off() {
             led += 1;
             under_replicated += u32::from(partition.isr.len() < partition.replicas.len());
         }
@@ -112,7 +113,7 @@ fn partitions(node: &Node, page: &mut Page) {
     page.add("kafka_log_log_size", "gauge", "Bytes of the replica here.", sizes);
 }
 
-/// Positions of groups. How far they are behind is told where the partition has a replica here.
+/// Positions of groups. How far they are behind is told where the partition has a replica here that is in sync: any other knows no end.
 async fn groups(node: &Arc<Node>, page: &mut Page) {
     let read = node.read_groups(|groups| {
         let one = |listed: Listed| {
@@ -128,13 +129,18 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
     // Coordinators that still read their partitions have nothing to say yet.
     let found = read.await.unwrap_or_default();
     let (mut members, mut positions, mut lags) = (Samples::new(), Samples::new(), Samples::new());
+    let image = node.metadata.image();
+    let is_in_sync = |tp: &TopicPartition| {
+        let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+        !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
+    };
     for (group, members_count, committed) in found.into_iter().flatten() {
         let group = format!("consumergroup=\"{}\"", escaped(&group));
         members.push((group.clone(), members_count as f64));
         for (tp, offset) in committed {
             let labels = format!("{group},{}", of(&tp));
             positions.push((labels.clone(), offset as f64));
-            if let Some(Ok(marks)) = node.partition(&tp).map(|partition| partition.marks_of_any(None)) {
+            if let Some(Ok(marks)) = node.partition(&tp).filter(|_| is_in_sync(&tp)).map(|partition| partition.marks_of_any(None)) {
                 let lag = marks.high_watermark.get().saturating_sub(offset.max(marks.log_start.get())).max(0);
                 lags.push((labels, lag as f64));
             }
