@@ -61,4 +61,17 @@ fn what_a_node_took_with_it_is_missed() {
     place.klog(&words("group list --names")).bad(1, &["the groups that broker 3 coordinates are not known"]);
     assert!(place.klog(&words("topic describe t --health under-min-isr --no-headers")).stdout.starts_with("t\t1\t"));
     place.klog(&words("bench consume -t t -X default.api.timeout.ms=1000")).bad(1, &["t-1", "no leader"]);
+    place.klog(&words("cluster elect t --dry-run")).bad(1, &["t-1", "PREFERRED_LEADER_NOT_AVAILABLE"]);
+    place.klog(&words("topic copy t copy -X default.api.timeout.ms=1000")).bad(1, &["t-1", "no leader"]);
+    place.klog(&words("topic list copy")).bad(1, &["does not exist"]);
+    let grown = place.klog(&words("topic grow t +1 --assign 1")).good();
+    assert!(!grown.stderr.contains("LEADER_NOT_AVAILABLE"), "{grown:?}");
+}
+
+#[test]
+fn nodes_that_all_stand_still_are_no_cluster_that_is_well() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto").good();
+    place.cluster("pause 1").good();
+    assert!(place.cluster("status").stderr.contains("there is no controller"));
 }

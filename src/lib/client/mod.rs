@@ -223,14 +223,15 @@ impl Client {
     }
 
     /// A topic that was made or grown a moment ago: brokers learn of it one after the other, so this waits until one knows it with so
-    /// many partitions, all of them led.
+    /// many partitions, the last of these and any more led. Those before it may be old ones, whose node is down.
     pub async fn topic_made(&self, name: &TopicName, partitions_min: usize) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
         self.retry("Metadata", async || {
             let answer = self.ask_metadata(Topics::Named(names), false).await?;
             let led = |topic: &&TopicInfo| {
-                partitions_min <= topic.partitions.len() && topic.partitions.iter().all(|partition| partition.leader.is_some())
+                let mut new = topic.partitions.iter().skip(partitions_min.saturating_sub(1));
+                partitions_min <= topic.partitions.len() && new.all(|partition| partition.leader.is_some())
             };
             let made = answer.topics.get(name).filter(led).cloned();
             // Who may make a topic need not be allowed to see it, and time does not mend that.

@@ -109,9 +109,9 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
         Some(id) => ConfigResource::broker(id),
         None => ConfigResource { kind: ConfigKind::Broker, name: String::new() },
     };
-    session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
     // Brokers take back what nobody has ever heard of, too, and call it done.
     let known = if changes.iter().any(|change| change.op == AlterOp::Delete) { Some(settings(&session)?) } else { None };
+    session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
     let mut report = Report::new(talk, "configs", &["broker", "setting", "value", "result"]);
     let result = if dry { "could be changed" } else { "changed" };
     for change in changes {
@@ -130,10 +130,16 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     report.finish()
 }
 
-/// The names of all settings that brokers have.
+/// The names of all settings that brokers have, by the first one that says them.
 fn settings(session: &Session) -> anyhow::Result<BTreeSet<String>> {
-    let Some(resource) = brokers(session)?.into_iter().next() else { return Ok(BTreeSet::new()) };
-    Ok(session.wait(session.client.admin().configs_of(resource, false))?.into_iter().map(|entry| entry.name).collect())
+    let mut told = Ok(Vec::new());
+    for resource in brokers(session)? {
+        told = session.wait(session.client.admin().configs_of(resource, false));
+        if told.is_ok() {
+            break;
+        }
+    }
+    Ok(told?.into_iter().map(|entry| entry.name).collect())
 }
 
 fn no_setting(key: &str) -> Failure {

@@ -168,7 +168,12 @@ impl Admin {
                 Some(broker) => self.client.call(broker, &request).await,
                 None => self.client.call_any(&request).await,
             })
-            .await?;
+            .await;
+        let response = match response {
+            // One broker's silence says nothing of the others.
+            Err(error) if resource.home().is_some() => return Ok((resource.clone(), Err(error))),
+            response => response?,
+        };
         let described = match response.results.into_iter().next() {
             None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
             Some(result) => ClientError::check(|| subject(resource), result.error_code, result.error_message).map(|()| {

@@ -205,21 +205,26 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// What an election would change: partitions without a leader, or with another one than their first replica, where that is in sync.
+/// What an election would change: partitions without a leader, or with another one than their first replica; and where it would fail.
 fn would_lead(session: &Session, named: Option<&[TopicPartition]>, unclean: bool, report: &mut Report) -> anyhow::Result<()> {
     let cluster = session.wait(session.client.metadata(Topics::All))?;
     for topic in cluster.topics.values() {
         for partition in &topic.partitions {
             let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            let alive = partition.replicas.iter().filter(|id| !partition.offline.contains(id));
-            let preferred =
-                partition.replicas.first().filter(|first| partition.in_sync.contains(first) && partition.leader != Some(**first));
+            let is_needed = if unclean { partition.leader.is_none() } else { partition.leader != partition.replicas.first().copied() };
+            if !is_needed || named.is_some_and(|named| !named.contains(&tp)) {
+                continue;
+            }
             // Which of those that are not in sync it is, the controller alone knows.
-            let next: Vec<_> = if unclean { alive.filter(|_| partition.leader.is_none()).collect() } else { Vec::from_iter(preferred) };
-            if !next.is_empty() && named.is_none_or(|named| named.contains(&tp)) {
+            let may_lead = |id: &&BrokerId| unclean || (partition.replicas.first() == Some(id) && partition.in_sync.contains(id));
+            let next: Vec<_> = partition.replicas.iter().filter(|id| !partition.offline.contains(id)).filter(may_lead).collect();
+            let object = |result: &str| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
+            if next.is_empty() {
+                let code = if unclean { ErrorCode::EligibleLeadersNotAvailable } else { ErrorCode::PreferredLeaderNotAvailable };
+                report.fail(object("would fail"), ClientError::broker(tp.to_string(), code, None));
+            } else {
                 let result = format!("{}{} would lead", if 1 < next.len() { "one of " } else { "" }, list_of(next));
-                let object = json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
-                report.add(vec![tp.topic.to_string(), tp.partition.to_string(), result], object);
+                report.add(vec![tp.topic.to_string(), tp.partition.to_string(), result.clone()], object(&result));
             }
         }
     }

@@ -80,6 +80,9 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
             session.wait(async { tokio::time::sleep(LOOK_EVERY).await });
             entries = session.topic_settings(topic)?;
         }
+        if !changes.iter().all(|change| is_known(change, &entries)) {
+            talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
+        }
     }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
 }
