@@ -10,6 +10,7 @@ use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOff
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, ResponseGroup as FetchedGroup};
 use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic};
+use klog::wire::api::k23_offset_for_leader_epoch as k23;
 use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult};
 use klog::wire::api::k44_incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
@@ -329,6 +330,17 @@ fn a_password_of_which_the_broker_has_not_heard_goes_with_its_user() {
     });
     assert_eq!(through(&watched, "user delete bob -y", b"").0, Some(0));
     check(&watched.node, &["user", "list", "--no-headers"], "");
+}
+
+#[test]
+fn an_end_of_an_epoch_that_is_not_told_is_a_failure() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"a\n");
+    let refused = k23::ResponsePartition { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() };
+    let topics = vec![k23::ResponseTopic { topic: "t".into(), partitions: vec![refused] }];
+    watched.answers::<k23::OffsetForLeaderEpochRequest>(k23::OffsetForLeaderEpochResponse { topics, ..Default::default() });
+    let (code, said) = through(&watched, "topic offsets t --epoch 0", b"");
+    assert!(code == Some(1) && said.contains("UNKNOWN_SERVER_ERROR"), "{said}");
 }
 
 /// Group `g` has read topic `t`, and the next `answers` questions about offsets are told its start: an end before the group's position.

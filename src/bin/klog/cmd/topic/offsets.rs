@@ -48,7 +48,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         asked.push(((*given).to_owned(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect()));
     }
     if let Some(epoch) = epoch {
-        asked.push((format!("end of epoch {epoch}"), ends_of(&session, &all, epoch)?));
+        let of_epoch: Vec<(TopicPartition, LeaderEpoch)> = ends.partitions().map(|tp| (tp.clone(), epoch)).collect();
+        let mut found = BTreeMap::new();
+        for (tp, end) in session.wait(session.client.admin().ends_of_epochs(&of_epoch))? {
+            match end {
+                Ok(end) => drop(found.insert(tp, end.map(|(_, end)| end.get()))),
+                Err(error) => ends.failed.push((tp, error)),
+            }
+        }
+        asked.push((format!("end of epoch {epoch}"), found));
     }
     for (topic, tps) in topics.iter().zip(found) {
         match tps {
@@ -98,10 +106,4 @@ fn newest<'a>(session: &Session, tps: impl Iterator<Item = &'a TopicPartition>) 
     let asked: Vec<(TopicPartition, OffsetSpec)> = tps.map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
     let each = session.wait(session.client.admin().list_offsets(&asked, Isolation::ReadUncommitted))?;
     Ok(each.into_iter().filter_map(|(tp, listed)| Some((tp, listed.ok()?))).collect())
-}
-
-fn ends_of(session: &Session, tps: &[TopicPartition], epoch: LeaderEpoch) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
-    let asked: Vec<(TopicPartition, LeaderEpoch)> = tps.iter().map(|tp| (tp.clone(), epoch)).collect();
-    let each = session.wait(session.client.admin().ends_of_epochs(&asked))?;
-    Ok(each.into_iter().map(|(tp, end)| (tp, end.ok().flatten().map(|(_, end)| end.get()))).collect())
 }
