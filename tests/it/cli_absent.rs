@@ -75,3 +75,12 @@ fn nodes_that_all_stand_still_are_no_cluster_that_is_well() {
     place.cluster("pause 1").good();
     assert!(place.cluster("status").stderr.contains("there is no controller"));
 }
+
+#[test]
+fn a_dead_node_that_is_still_named_keeps_no_settings_from_view() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto --set broker.session.timeout.ms=60000").good();
+    place.cluster("kill 1").good();
+    assert_eq!(place.klog(&words("config get num.partitions --no-headers")).stdout.lines().count(), 2);
+    place.klog(&words("config unset log.retention.ms")).good();
+}

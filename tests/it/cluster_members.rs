@@ -162,14 +162,23 @@ fn a_move_that_is_broken_off_is_taken_back_and_those_of_others_go_on() {
         klog(&format!("topic create {topic} --assign {replicas} -c follower.replication.throttled.replicas=*"));
         klog(&format!("bench produce -t {topic} -c 10 --size 900000"));
     }
+    klog("topic create quick --assign 3");
     klog("config set follower.replication.throttled.rate=1");
     klog("topic replicas theirs --assign 4 -y --no-wait");
     let mut going = place.command(&["cluster", "decommission", "3", "-y"]).stderr(Stdio::null()).spawn().unwrap();
     until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([3, 1])).then_some(()));
+    // One has come to its end, and somebody moves it on.
+    let moved = |now: Value| now.as_array().filter(|ids| ids.len() == 1)?[0].as_i64().filter(|id| *id != 3);
+    let on = until("the empty one has moved", LONG, || moved(replicas(&place, "quick")));
+    let next = if on == 1 { 2 } else { 1 };
+    klog("topic config set quick follower.replication.throttled.replicas=*");
+    klog("bench produce -t quick -c 10 --size 900000");
+    klog(&format!("topic replicas quick --assign {next} -y --no-wait"));
     kill(Pid::from_raw(going.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(until("it ends", LONG, || going.try_wait().unwrap()).code(), Some(130));
     until("the same replica is preferred", LONG, || (replicas(&place, "t") == serde_json::json!([3, 1])).then_some(()));
     assert_eq!(replicas(&place, "theirs"), serde_json::json!([4, 3]));
+    assert_eq!(replicas(&place, "quick"), serde_json::json!([next, on]));
     klog("config unset follower.replication.throttled.rate");
     place.ended("decommission 3 -y").good();
 }
