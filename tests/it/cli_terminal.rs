@@ -137,10 +137,14 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
     let klog = |words: &str| drop(ok(&node, &words.split(' ').collect::<Vec<_>>(), b"a\nb\n"));
     klog("produce t");
     klog("group reset g -t t --to earliest -y");
-    for (asks, meanwhile) in [
-        ("group reset g --to +1", &["consume t -g g -e"][..]),
-        ("topic trim t -o end", &["topic delete t -y", "produce t"]),
-        ("topic delete t", &["topic delete t -y", "produce t"]),
+    klog("topic create other");
+    let remade = ["topic delete t -y", "produce t"];
+    for (asks, meanwhile, says, code) in [
+        ("group reset g --to +1", &["consume t -g g -e"][..], "was open", 1),
+        ("group reset new -t t --to latest", &remade, "was open", 1),
+        ("topic trim t -o end", &remade, "was open", 1),
+        ("topic delete t", &remade, "was open", 1),
+        ("topic delete -r oth.*", &remade, "deleted", 0),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["-b", node.address()]).args(asks.split(' '));
@@ -148,8 +152,8 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
         asking.shows("[y/N]");
         meanwhile.iter().for_each(|words| klog(words));
         asking.press("y\n");
-        asking.shows("was open");
-        assert_eq!(asking.ended(), Some(1), "{asks}");
+        asking.shows(says);
+        assert_eq!(asking.ended(), Some(code), "{asks}");
     }
     assert_eq!(ok(&node, &["consume", "t", "-e"], b""), b"a\nb\n");
 }

@@ -2,6 +2,7 @@
 //! that runs, then localhost; and the question before something is destroyed there.
 //! It must never know what a verb asks of them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::time::Duration;
@@ -54,19 +55,23 @@ impl Session {
         Ok(Session { runtime, named, told_when_slow: None, client })
     }
 
-    /// Asks before something is destroyed, and says whose brokers would do it. The answer holds for the topics that were looked at before, not
-    /// for others that have got their names meanwhile.
+    /// Asks before something is destroyed, and says whose brokers would do it.
     pub fn confirm(&self, talk: Talk, question: &str, yes: bool) -> Result<(), Failure> {
         let Named { brokers, by, .. } = &self.named;
+        talk.confirm(&format!("At {brokers} ({by}): {question}"), yes)
+    }
+
+    /// The same about topics that were looked at. The answer does not hold for others that have got their names meanwhile.
+    pub fn confirm_about(&self, talk: Talk, question: &str, yes: bool, topics: &BTreeSet<&str>) -> Result<(), Failure> {
         let before = self.client.cluster();
-        talk.confirm(&format!("At {brokers} ({by}): {question}"), yes)?;
-        let names: Vec<TopicName> = before.topics.keys().cloned().collect();
-        if yes || names.is_empty() {
+        self.confirm(talk, question, yes)?;
+        if yes {
             return Ok(());
         }
+        let names: Vec<TopicName> = before.topics.keys().filter(|name| topics.contains(name.as_str())).cloned().collect();
         let now = self.wait(self.client.metadata(Topics::Named(&names))).map_err(|error| exit::explain(&error.into()))?;
-        match before.topics.values().find(|topic| now.is_remade(&topic.name, topic.id)) {
-            Some(topic) => Err(Failure::outdated(&format!("topic '{}' was deleted and made again", topic.name))),
+        match names.iter().find(|name| now.is_remade(name, before.topic_id(name))) {
+            Some(name) => Err(Failure::outdated(&format!("topic '{name}' was deleted and made again"))),
             None => Ok(()),
         }
     }

@@ -82,7 +82,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let rows: Vec<Vec<String>> = plan.iter().map(|(tp, to)| row(tp, *to)).collect();
         talk.table(HEADERS, &rows)?;
     }
-    session.confirm(talk, &format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition")), yes)?;
+    let question = format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition"));
+    session.confirm_about(talk, &question, yes, &plan.keys().map(|tp| tp.topic.as_str()).collect())?;
     if !yes && super::positions(&session, group)? != committed {
         return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
     }

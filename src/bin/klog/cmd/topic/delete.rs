@@ -22,7 +22,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
         let worse = if names.iter().any(TopicName::is_internal) { " What groups or transactions have committed goes with it." } else { "" };
-        session.confirm(talk, &format!("Delete {list} with all records?{worse}"), matches.get_flag("yes"))?;
+        let topics = names.iter().map(TopicName::as_str).collect();
+        session.confirm_about(talk, &format!("Delete {list} with all records?{worse}"), matches.get_flag("yes"), &topics)?;
         for (name, outcome) in session.wait(session.client.admin().delete_topics(&names))? {
             match outcome {
                 Ok(()) => report.add(vec![name.to_string(), "deleted".into()], json!({ "name": name.as_str(), "deleted": true })),

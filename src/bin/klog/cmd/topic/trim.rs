@@ -53,7 +53,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return report.finish();
     }
     let of = (count_of(total.unsigned_abs(), "record"), count_of(targets.len() as u64, "partition"));
-    session.confirm(talk, &format!("Delete {} of {}?", of.0, of.1), matches.get_flag("yes") || total == 0)?;
+    session.confirm_about(talk, &format!("Delete {} of {}?", of.0, of.1), matches.get_flag("yes") || total == 0, &[topic].into())?;
     let asked: Vec<(TopicPartition, Option<Offset>)> = targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
     for (tp, outcome) in session.wait(session.client.admin().delete_records(&asked))? {
         match outcome {

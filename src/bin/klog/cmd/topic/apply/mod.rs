@@ -252,7 +252,7 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
         (0 < unset_count).then(|| format!("Take {unset_count} settings back?")),
     ];
     let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
-    Ok(session.confirm(talk, &question, yes)?)
+    Ok(session.confirm_about(talk, &question, yes, &steps.iter().map(Step::topic).collect())?)
 }
 
 /// Does one request, or has the cluster check it. Gives what came of it in a word.
