@@ -73,7 +73,7 @@ fn nodes_that_all_stand_still_are_no_cluster_that_is_well() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
     place.cluster("pause 1").good();
-    assert!(place.cluster("status").stderr.contains("there is no controller"));
+    assert!(place.cluster("status").stderr.contains("no node answers"));
 }
 
 #[test]

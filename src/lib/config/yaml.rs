@@ -9,8 +9,9 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     }
     let is_value = |rest: &str| rest.trim_start().starts_with('=') || (rest.starts_with(':') && !rest.starts_with(": "));
     // Behind a space alone stand the error's own words, unless they stand in the file too.
-    let is_quoted =
-        |rest: &str| word_behind_space(rest).is_some_and(|word| key_ends(file).any(|end| word_behind_space(&file[end..]) == Some(word)));
+    let lines = || file.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words = || lines().flat_map(|line| key_ends(line).filter_map(|end| word_behind_space(&line[end..])));
+    let is_quoted = |rest: &str| word_behind_space(rest).is_some_and(|word| words().any(|there| there == word));
     let key_end = key_ends(&told).find(|end| is_value(&told[*end..]) || is_quoted(&told[*end..]));
     if let Some(end) = key_end {
         told = format!("{}…: write a colon and a space between key and value", &told[..end]);

@@ -109,9 +109,9 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
         Some(id) => ConfigResource::broker(id),
         None => ConfigResource { kind: ConfigKind::Broker, name: String::new() },
     };
-    // Brokers take back what nobody has ever heard of, too, and call it done.
-    let known = if changes.iter().any(|change| change.op == AlterOp::Delete) { Some(settings(&session)?) } else { None };
     session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
+    // Brokers take back what nobody has ever heard of, too, and call it done.
+    let known = if changes.iter().any(|change| change.op == AlterOp::Delete) { settings(&session, broker) } else { None };
     let mut report = Report::new(talk, "configs", &["broker", "setting", "value", "result"]);
     let result = if dry { "could be changed" } else { "changed" };
     for change in changes {
@@ -130,16 +130,11 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     report.finish()
 }
 
-/// The names of all settings that brokers have, by the first one that says them.
-fn settings(session: &Session) -> anyhow::Result<BTreeSet<String>> {
-    let mut told = Ok(Vec::new());
-    for resource in brokers(session)? {
-        told = session.wait(session.client.admin().configs_of(resource, false));
-        if told.is_ok() {
-            break;
-        }
-    }
-    Ok(told?.into_iter().map(|entry| entry.name).collect())
+/// The names of all settings that brokers have, by that broker or the first one that says them. Who may change them need not see them.
+fn settings(session: &Session, broker: Option<BrokerId>) -> Option<BTreeSet<String>> {
+    let asked = broker.map_or_else(|| brokers(session).ok(), |id| Some(vec![ConfigResource::broker(id)]))?;
+    let told = asked.into_iter().find_map(|resource| session.wait(session.client.admin().configs_of(resource, false)).ok())?;
+    Some(told.into_iter().map(|entry| entry.name).collect())
 }
 
 fn no_setting(key: &str) -> Failure {

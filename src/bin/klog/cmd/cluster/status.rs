@@ -59,10 +59,12 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} of them have no leader") };
         let (name, brokers) = (&status.name, &status.brokers);
         talk.note(format!("cluster '{name}' at {brokers}: {all_count} partitions, {short_count} of them lack a replica{offline}"));
-    }
-    let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
-    if status.nodes.iter().any(|node| node.pid.is_some()) && !status.nodes.iter().any(leads) {
-        talk.warn(format!("there is no controller, so nothing can be changed: {NO_CONTROLLER}"));
+        let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
+        if !status.nodes.iter().any(leads) {
+            talk.warn(format!("there is no controller, so nothing can be changed: {NO_CONTROLLER}"));
+        }
+    } else if status.nodes.iter().any(|node| node.pid.is_some()) {
+        talk.warn("no node answers: they may be paused, cut off, or without a majority; klog cluster logs shows what they said");
     }
     Ok(())
 }

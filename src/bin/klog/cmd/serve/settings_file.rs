@@ -148,7 +148,7 @@ mod tests {
             ("{a.password !s3cret}\n", "a.password…: write a colon"),
             ("wrong: 3\n  a.password=s3cret\n", "'3 a.password…: write a colon"),
             ("wrong: 3\n  a.password s3cret\n", "'3 a.password…: write a colon"),
-            ("a.password:\n", "a.password has no value"),
+            ("# the password has moved\na.password:\n", "a.password has no value"),
             ("my key:\n", "my key has no value"),
             ("secret=s3cret\n", ": found a text, expected a mapping"),
         ] {
