@@ -420,8 +420,8 @@ impl Term<'_> {
 
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
-/// may be the only voter. A voter stays for as long as the others that serve are no majority without it: nobody could take it in again. Those
-/// that are to go too count where they are `heard` of.
+/// may be the only voter. A voter stays for as long as the others are no majority without it: nobody could take it in again. Those
+/// count that are `heard` of, which ends sooner than their sessions.
 fn change_of_members(
     members: &Members,
     image: &ClusterImage,
@@ -440,7 +440,7 @@ fn change_of_members(
     if (Voting { voters_count: staying_count, followers_count: heirs.clone().count() }).lacks_voter() {
         return heirs.next().map(Change::AddVoter);
     }
-    let votes = |id: &BrokerId| serves(id) || (goes(id) && heard.contains(id));
+    let votes = |id: &BrokerId| heard.contains(id) && (serves(id) || goes(id));
     let others_elect =
         |id: &BrokerId| members.voters.len() <= 2 * members.voters.iter().filter(|other| *other != id && votes(other)).count();
     let voters = members.voters.iter().filter(|id| goes(id) && others_elect(id));
@@ -470,7 +470,7 @@ mod tests {
     fn an_odd_number_votes_where_somebody_can_take_a_place() {
         // Voters, those that follow, those that are registered, those that were sent away; what happens next.
         type Row = (&'static [i32], &'static [i32], &'static [i32], &'static [i32], Option<(&'static str, i32)>);
-        let rows: [Row; 17] = [
+        let rows: [Row; 18] = [
             (&[1, 2, 3], &[4], &[1, 2, 3, 4], &[], None),
             (&[1, 2, 3], &[], &[1, 2, 3, 4], &[], Some(("follows", 4))),
             (&[1, 2, 3], &[4], &[1, 2, 4], &[3], Some(("votes", 4))),
@@ -479,6 +479,7 @@ mod tests {
             (&[1, 2, 3], &[], &[1, 2], &[], None),
             // Node 3 is not heard of.
             (&[1, 2, 3], &[], &[1], &[2, 3], Some(("goes", 3))),
+            (&[1, 2, 3], &[], &[1, 3], &[2], None),
             // Node 2 does not serve.
             (&[1, 2, 3], &[], &[1], &[3], None),
             (&[1, 2, 3, 4], &[], &[1, 4], &[3], Some(("goes", 3))),
@@ -495,7 +496,7 @@ mod tests {
         for (voters, learners, registered, leaving, expected) in rows {
             let members = Members { voters: ids(voters), learners: ids(learners) };
             let image = image_of(registered);
-            let change = change_of_members(&members, &image, &ids(leaving), &ids(&[1, 2])).map(|change| match change {
+            let change = change_of_members(&members, &image, &ids(leaving), &ids(&[1, 2, 4])).map(|change| match change {
                 Change::AddLearner(id) => ("follows", id.get()),
                 Change::AddVoter(id) => ("votes", id.get()),
                 Change::Remove(id) => ("goes", id.get()),
