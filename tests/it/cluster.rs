@@ -179,8 +179,10 @@ fn so_it_does_where_the_command_ends_well_and_what_it_has_started_starts_more() 
 fn who_has_had_the_signal_with_us_does_not_get_another_and_nohup_holds() {
     let inner = "trap 'echo term >&2' TERM; echo ready; cat; timeout 0.1 cat";
     let script = format!("exec 3<&0; (trap '' HUP TERM; exec cat -u <&3 >/dev/null 2>&1) & sh -c \"{inner}\"; :");
-    let (mut command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", &script]);
-    command.process_group(0);
+    let (klog, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", &script]);
+    // Where the tests themselves run under `nohup`, everything would ignore SIGHUP, and that would mark nobody.
+    let mut command = Command::new("env");
+    command.arg("--default-signal=HUP").arg(klog.get_program()).args(klog.get_args()).env("TMPDIR", temporary.path()).process_group(0);
     let mut run = Waiting::of(command, temporary);
     until("all have started", LONG, || (run.cats().len() == 2).then_some(()));
     killpg(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
