@@ -16,55 +16,46 @@ fn cluster() -> Place {
     place
 }
 
-fn words(text: &str) -> Vec<&str> {
-    text.split(' ').collect()
-}
-
 /// Stops it, and waits until the others go without it.
 fn stop(place: &Place, node: &Value) {
     place.cluster(&format!("stop {node}")).good();
     until("partitions are without a leader", LONG, || {
-        place
-            .klog(&words("topic describe __consumer_offsets __transaction_state --health offline --no-headers"))
-            .stdout
-            .lines()
-            .next()
-            .map(drop)
+        place.words("topic describe __consumer_offsets __transaction_state --health offline --no-headers").stdout.lines().next().map(drop)
     });
 }
 
 #[test]
 fn a_transaction_whose_coordinator_is_away_does_not_hang() {
     let place = cluster();
-    place.klog(&words("topic create t -p 1 -r 3")).good();
-    let mut writer = place.command(&words("produce t --txn x")).stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    place.words("topic create t -p 1 -r 3").good();
+    let mut writer = place.command(&["produce", "t", "--txn", "x"]).stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     writer.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
-    place.klog(&words("consume t -c 1 -o 0 --isolation uncommitted")).good();
+    place.words("consume t -c 1 -o 0 --isolation uncommitted").good();
     writer.kill().unwrap();
     writer.wait().unwrap();
-    let listed: Value = serde_json::from_str(&place.klog(&words("txn list --json")).good().stdout).unwrap();
+    let listed: Value = serde_json::from_str(&place.words("txn list --json").good().stdout).unwrap();
     stop(&place, &listed["transactions"][0]["coordinator"]);
     for verb in ["txn list", "txn hanging t --longer-than 0s", "txn abort -t t -p 0 -o 0 -y"] {
-        place.klog(&words(verb)).bad(1, &["__transaction_state-", "no leader"]);
+        place.words(verb).bad(1, &["__transaction_state-", "no leader"]);
     }
 }
 
 #[test]
 fn what_a_node_took_with_it_is_missed() {
     let place = cluster();
-    place.klog(&words("topic create t --assign 1,3")).good();
-    place.klog(&words("bench produce -t t -c 1")).good();
+    place.words("topic create t --assign 1,3").good();
+    place.words("bench produce -t t -c 1").good();
     for group in ["a", "b", "c", "d", "e", "f"] {
         place.klog(&["group", "reset", group, "-t", "t", "--to", "earliest", "-y"]).good();
     }
     stop(&place, &3.into());
-    place.klog(&words("group list --names")).bad(1, &["the groups that broker 3 coordinates are not known"]);
-    assert!(place.klog(&words("topic describe t --health under-min-isr --no-headers")).stdout.starts_with("t\t1\t"));
-    place.klog(&words("bench consume -t t -X default.api.timeout.ms=1000")).bad(1, &["t-1", "no leader"]);
-    place.klog(&words("cluster elect t --dry-run")).bad(1, &["t-1", "PREFERRED_LEADER_NOT_AVAILABLE"]);
-    place.klog(&words("topic copy t copy -X default.api.timeout.ms=1000")).bad(1, &["t-1", "no leader"]);
-    place.klog(&words("topic list copy")).bad(1, &["does not exist"]);
-    let grown = place.klog(&words("topic grow t +1 --assign 1")).good();
+    place.words("group list --names").bad(1, &["the groups that broker 3 coordinates are not known"]);
+    assert!(place.words("topic describe t --health under-min-isr --no-headers").stdout.starts_with("t\t1\t"));
+    place.words("bench consume -t t -X default.api.timeout.ms=1000").bad(1, &["t-1", "no leader"]);
+    place.words("cluster elect t --dry-run").bad(1, &["t-1", "PREFERRED_LEADER_NOT_AVAILABLE"]);
+    place.words("topic copy t copy -X default.api.timeout.ms=1000").bad(1, &["t-1", "no leader"]);
+    place.words("topic list copy").bad(1, &["does not exist"]);
+    let grown = place.words("topic grow t +1 --assign 1").good();
     assert!(!grown.stderr.contains("LEADER_NOT_AVAILABLE"), "{grown:?}");
 }
 
@@ -81,6 +72,6 @@ fn a_dead_node_that_is_still_named_keeps_no_settings_from_view() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto --set broker.session.timeout.ms=60000").good();
     place.cluster("kill 1").good();
-    assert_eq!(place.klog(&words("config get num.partitions --no-headers")).stdout.lines().count(), 2);
-    place.klog(&words("config unset log.retention.ms")).good();
+    assert_eq!(place.words("config get num.partitions --no-headers").stdout.lines().count(), 2);
+    place.words("config unset log.retention.ms").good();
 }

@@ -223,7 +223,9 @@ fn what_is_committed_during_the_question_is_not_called_aborted() {
 fn what_ends_while_coordinators_are_asked_does_not_hang() {
     let watched = Watched::start();
     ok(&watched.node, &["topic", "create", "open"], b"");
-    for verb in ["hanging open --longer-than 0s", "abort -t open -p 0 -o 3 -y"] {
+    for (verb, status, said) in
+        [("hanging open --longer-than 0s", 0, "no transaction hangs"), ("abort -t open -p 0 -o 3 -y", 1, "has ended meanwhile")]
+    {
         let (child, stdin) = writer(&watched.node, "open", "o");
         let committed = all(&watched.node, "open");
         watched.before(ApiKey::ListTransactions, move |_, klog| {
@@ -232,8 +234,7 @@ fn what_ends_while_coordinators_are_asked_does_not_hang() {
             klog(&["consume", "open", "-c", &committed.lines().count().to_string()]);
         });
         let output = klog(&watched.node, &["txn"].into_iter().chain(verb.split(' ')).collect::<Vec<_>>(), b"");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(said.contains("no transaction hangs") || said.contains("has ended meanwhile"), "{output:?}");
+        fails(&output, status, &[said]);
     }
 }
 

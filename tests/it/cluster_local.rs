@@ -83,6 +83,11 @@ impl Place {
         Did::of(&self.command(words).output().unwrap())
     }
 
+    /// `klog WORDS…`.
+    pub fn words(&self, words: &str) -> Did {
+        self.klog(&words.split(' ').collect::<Vec<_>>())
+    }
+
     /// `klog cluster WORDS…`
     pub fn cluster(&self, words: &str) -> Did {
         self.klog(&["cluster"].into_iter().chain(words.split_whitespace()).collect::<Vec<_>>())

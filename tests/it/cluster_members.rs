@@ -157,8 +157,8 @@ fn the_only_voter_founds_no_other_cluster_beside_its_own() {
 fn a_move_that_is_broken_off_is_taken_back_and_those_of_others_go_on() {
     let place = Place::new();
     place.cluster("up -d -n 4 --port auto").good();
-    let klog = |words: &str| drop(place.klog(&words.split(' ').collect::<Vec<_>>()).good());
-    for (topic, replicas) in [("t", "3:1"), ("theirs", "3")] {
+    let klog = |words: &str| drop(place.words(words).good());
+    for (topic, replicas) in [("t", "3:1"), ("sole", "3"), ("theirs", "3")] {
         klog(&format!("topic create {topic} --assign {replicas} -c follower.replication.throttled.replicas=*"));
         klog(&format!("bench produce -t {topic} -c 10 --size 900000"));
     }
@@ -177,6 +177,7 @@ fn a_move_that_is_broken_off_is_taken_back_and_those_of_others_go_on() {
     kill(Pid::from_raw(going.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(until("it ends", LONG, || going.try_wait().unwrap()).code(), Some(130));
     until("the same replica is preferred", LONG, || (replicas(&place, "t") == serde_json::json!([3, 1])).then_some(()));
+    assert_eq!(replicas(&place, "sole"), serde_json::json!([3]));
     assert_eq!(replicas(&place, "theirs"), serde_json::json!([4, 3]));
     assert_eq!(replicas(&place, "quick"), serde_json::json!([next, on]));
     klog("config unset follower.replication.throttled.rate");

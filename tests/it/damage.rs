@@ -9,7 +9,7 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::cli_records::{check, ok};
-use crate::cluster_local::{Did, Place};
+use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
 
 /// Every batch has an entry in the index, and the broker's own topics are small.
@@ -258,10 +258,6 @@ fn a_damaged_commit_is_told_and_not_served() {
     check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
 }
 
-fn words(place: &Place, words: &str) -> Did {
-    place.klog(&words.split(' ').collect::<Vec<_>>())
-}
-
 /// Node 1 of three is the last in sync of topic `t`, which has the lines `a` and `b`; `accident` is given its folder and a copy of it from before
 /// the second line. Returns the cluster, which is down.
 fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, &Path)) -> Place {
@@ -269,10 +265,10 @@ fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, 
     let (folder, copy) = (place.clusters().join("dev/node-1"), place.path("copy"));
     let write = |line: &str| {
         fs::write(place.path("line"), line).unwrap();
-        words(&place, &format!("produce t -l {}", place.path("line").display())).good();
+        place.words(&format!("produce t -l {}", place.path("line").display())).good();
     };
     place.cluster("up -d --port auto").good();
-    words(&place, &format!("topic create t --assign 1:2:3 -c min.insync.replicas={min_in_sync}")).good();
+    place.words(&format!("topic create t --assign 1:2:3 -c min.insync.replicas={min_in_sync}")).good();
     write("a");
     place.cluster("stop 1").good();
     assert!(Command::new("cp").arg("-a").args([&folder, &copy]).status().unwrap().success());
@@ -290,7 +286,7 @@ fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, 
 fn a_replica_that_has_lost_records_takes_none_from_the_others() {
     let place = after_accident_of_last_leader(2, |folder, _| fs::remove_dir_all(folder.join("t-0")).unwrap());
     place.cluster("up -d").good();
-    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+    assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
     assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0, and went to 2 before"));
 }
 
@@ -305,17 +301,17 @@ fn cut_power_early(folder: &Path) {
 fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
     let place = after_accident_of_last_leader(1, |folder, _| cut_power_early(folder));
     place.cluster("up -d").good();
-    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+    assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
 }
 
 #[test]
 fn a_replica_without_its_folder_is_no_heir_before_one_that_lacks_a_batch() {
     let place = Place::new();
     place.cluster("up -d -n 5 --port auto").good();
-    words(&place, "topic create t --assign 1:3:2").good();
+    place.words("topic create t --assign 1:3:2").good();
     for line in ["a", "b"] {
         fs::write(place.path("line"), line).unwrap();
-        words(&place, &format!("produce t -l {}", place.path("line").display())).good();
+        place.words(&format!("produce t -l {}", place.path("line").display())).good();
     }
     let folder = |node: u32| place.clusters().join(format!("dev/node-{node}"));
     for node in [2, 3, 1] {
@@ -328,22 +324,22 @@ fn a_replica_without_its_folder_is_no_heir_before_one_that_lacks_a_batch() {
     for node in [3, 2, 1] {
         place.cluster(&format!("start {node}")).good();
     }
-    assert_eq!(words(&place, "consume t -e").good().stdout, "a\n");
+    assert_eq!(place.words("consume t -e").good().stdout, "a\n");
 }
 
 #[test]
 fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_leader() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();
-    words(&place, "topic create t --assign 1:2:3").good();
+    place.words("topic create t --assign 1:2:3").good();
     place.cluster("stop 3").good();
     place.cluster("kill 1 2").good();
     for node in [1, 2] {
         fs::remove_file(place.clusters().join(format!("dev/node-{node}/klog-boot"))).unwrap();
     }
     place.cluster("start 1 2").good();
-    until("it has a leader", LONG, || words(&place, "topic describe --health offline --no-headers").stdout.is_empty().then_some(()));
-    assert_eq!(words(&place, "consume t -e").good().stdout, "");
+    until("it has a leader", LONG, || place.words("topic describe --health offline --no-headers").stdout.is_empty().then_some(()));
+    assert_eq!(place.words("consume t -e").good().stdout, "");
     until("it is told", LONG, || place.cluster("logs").good().stdout.contains("wait no longer for node 3").then_some(()));
 }
 
@@ -351,7 +347,7 @@ fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_l
 fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leader() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();
-    words(&place, "topic create t -p 3 -r 3").good();
+    place.words("topic create t -p 3 -r 3").good();
     place.cluster("down").good();
     for folder in (1..=3).map(|node| place.clusters().join(format!("dev/node-{node}"))) {
         cut_power_early(&folder);
@@ -360,7 +356,7 @@ fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leade
     }
     place.cluster("up -d").good();
     until("all is whole", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
-    assert_eq!(words(&place, "topic describe --health offline --no-headers").good().stdout, "");
+    assert_eq!(place.words("topic describe --health offline --no-headers").good().stdout, "");
 }
 
 #[test]
@@ -375,7 +371,7 @@ fn an_old_copy_of_a_node_does_not_lead() {
     let up = place.cluster("up -d").good();
     assert!(up.stderr.contains("klog cluster elect --unclean"), "{up:?}");
     place.cluster("elect --unclean -y").good();
-    assert_eq!(words(&place, "consume t -e").good().stdout, "a\nb\n");
+    assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
 }
 
 #[test]

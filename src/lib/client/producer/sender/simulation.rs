@@ -33,7 +33,9 @@ enum Faults {
     LostAnswers,
     /// Records are refused.
     InvalidRecords,
-    /// Both, which together leave the fate of sound records unknown; and rules that change, brokers that fail without a reason, time that runs out.
+    /// Both, which together may leave the fate of sound records unknown.
+    Both,
+    /// Also what costs sound records: rules that change, brokers that fail without a reason, time that runs out.
     All,
 }
 
@@ -191,7 +193,8 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
         assert!(*fate == Fate::Unknown || (*fate == Fate::Stored) == log.contains(number), "seed {seed}: {number} is not {fate:?}");
         let first = if after_failure == AfterFailure::Stop { 0 } else { *number };
         let is_due = !is_harsh && !(first..=*number).any(|number| world.leader.refuses(number));
-        assert!(!is_due || *fate == Fate::Stored, "seed {seed}: {number} is {fate:?} for no fault of its own");
+        let is_excused = faults == Faults::Both && *fate == Fate::Unknown;
+        assert!(!is_due || *fate == Fate::Stored || is_excused, "seed {seed}: {number} is {fate:?} for no fault of its own");
     }
     if after_failure == AfterFailure::Stop {
         assert!(log.iter().copied().eq(0..log.len() as u64), "seed {seed}: a gap in {log:?}");
@@ -212,6 +215,11 @@ fn lost_answers_cost_no_record() {
 #[test]
 fn invalid_records_cost_no_other() {
     run_many(Faults::InvalidRecords);
+}
+
+#[test]
+fn no_sound_record_is_refused_where_answers_get_lost_too() {
+    run_many(Faults::Both);
 }
 
 #[test]
