@@ -227,7 +227,7 @@ const DECOMMISSION: Verb = Verb {
     name: "decommission",
     about: "Move all partitions off a node, then take it out of the cluster for good",
     more: "Its data are removed in the end. Refused where the other nodes are too few for the replicas of a partition, or could elect no \
-           controller. Whatever ends it early, partitions that were still moving stay where they were.",
+           controller. Whatever ends it early, partitions that it was still moving stay where they were; moves that others began go on.",
     examples: &[("klog cluster decommission 3 --dry-run", "what would move, and where to")],
     flags: &[plain("node", "N", "The node").required(), NAME, YES, switch("dry-run", "Only show what would move")],
     verbs: &[],
