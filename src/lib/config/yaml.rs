@@ -1,7 +1,7 @@
 //! What is wrong with a file of settings, in words that may be shown. Owns which of them may be a password; must never know a setting.
 
-/// The error of reading `file` with its place there, and without text that stood in the wrong place: `sasl.password=…` for `sasl.password: …` is one
-/// text, or one key.
+/// The error of reading `file` with its place there, and without text that stood in the wrong place: `sasl.password=…`
+/// for `sasl.password: …` is one text, or one key.
 pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     let mut told = error.to_string();
     if let Some(((before, _), (_, expected))) = told.split_once("invalid type: string \"").zip(told.rsplit_once("\", expected ")) {
@@ -10,9 +10,9 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     let is_value = |rest: &str| rest.trim_start().starts_with('=') || (rest.starts_with(':') && !rest.starts_with(": "));
     // Behind a space alone stand the error's own words, unless they stand in the file too.
     let lines = || file.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words = || lines().flat_map(|line| key_ends(line).filter_map(|end| word_behind_space(&line[end..])));
+    let words = || lines().flat_map(|line| key_ends(line).into_iter().filter_map(|end| word_behind_space(&line[end..])));
     let is_quoted = |rest: &str| word_behind_space(rest).is_some_and(|word| words().any(|there| there == word));
-    let key_end = key_ends(&told).find(|end| is_value(&told[*end..]) || is_quoted(&told[*end..]));
+    let key_end = key_ends(&told).into_iter().find(|end| is_value(&told[*end..]) || is_quoted(&told[*end..]));
     if let Some(end) = key_end {
         told = format!("{}…: write a colon and a space between key and value", &told[..end]);
     }
@@ -24,8 +24,8 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
 }
 
 /// Where keys of passwords end.
-fn key_ends(text: &str) -> impl Iterator<Item = usize> + use<> {
-    text.to_ascii_lowercase().match_indices("password").map(|(at, word)| at + word.len()).collect::<Vec<_>>().into_iter()
+fn key_ends(text: &str) -> Vec<usize> {
+    text.to_ascii_lowercase().match_indices("password").map(|(at, word)| at + word.len()).collect()
 }
 
 /// Its letters and digits, or the one sign that it begins with.
