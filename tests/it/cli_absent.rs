@@ -75,3 +75,40 @@ fn a_dead_node_that_is_still_named_keeps_no_settings_from_view() {
     assert_eq!(place.words("config get num.partitions --no-headers").stdout.lines().count(), 2);
     place.words("config unset log.retention.ms").good();
 }
+
+#[test]
+fn what_is_to_be_changed_is_not_asked_of_a_node_that_is_cut_off() {
+    let place = Place::new();
+    let settings =
+        "--set broker.session.timeout.ms=60000 --set authorizer.class.name=StandardAuthorizer --set allow.everyone.if.no.acl.found=true";
+    place.cluster(&format!("up -d -n 3 --port auto {settings}")).good();
+    place.words("topic create old --assign 2").good();
+    place.cluster("isolate 1").good();
+    let at = |verb: &str| place.words(&format!("{verb} -b {}", place.status()["nodes"][1]["address"].as_str().unwrap()));
+    until("the others have a controller", LONG, || {
+        let quorum: Value = serde_json::from_str(&at("cluster quorum --json").stdout).unwrap();
+        quorum["leader"].as_i64().filter(|leader| *leader != 1)
+    });
+    for change in ["topic create new --assign 2", "topic grow old +1 --assign 2", "quota set --user u producer_byte_rate=1"] {
+        at(change).good();
+    }
+    at("acl add read --user u --group g").good();
+    assert!(at("topic grow old +1 --assign 2 --no-headers").good().stdout.starts_with("old\t2\t3\t"));
+    let file = place.path("topics.yaml");
+    std::fs::write(&file, "topics:\n  old: {partitions: 3}\n  new: {}\n").unwrap();
+    assert!(at(&format!("topic apply -f {}", file.display())).good().stderr.contains("everything is as"));
+    assert_eq!(at("topic delete new --if-exists -y --no-headers").good().stdout, "new\tdeleted\n");
+    at("quota remove --user u").good();
+    at("acl remove --user u -y").good();
+}
+
+#[test]
+fn nothing_is_promised_without_a_controller() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.cluster("kill 2 3").good();
+    until("node 1 knows that it is alone", LONG, || place.cluster("status").stderr.contains("no controller").then_some(()));
+    for verb in ["cluster elect --dry-run", "topic delete t --if-exists -y", "cluster quorum", "cluster info"] {
+        place.words(&format!("{verb} -X default.api.timeout.ms=500")).bad(1, &["no controller within 0.5 s", "a majority of the voters"]);
+    }
+}

@@ -14,7 +14,7 @@ use klog::cluster::{self, ClusterError};
 use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::cmd::cluster::failure;
+use crate::cmd::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
@@ -40,6 +40,18 @@ impl Session {
     pub fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Session> {
         let runtime = runtime_of(&mut Builder::new_current_thread())?;
         Ok(Session { told_when_slow: Some(talk), ..Session::connect(runtime, config(matches, talk)?)? })
+    }
+
+    /// The same for a verb that decides what to change by what it is told: "there is nothing to do" must not be old news.
+    pub fn open_current(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Session> {
+        let session = Session::open(matches, talk)?;
+        match session.wait(session.client.admin().catch_up()) {
+            Ok(()) => Ok(session),
+            Err(error) if error.code().is_some() || matches!(error, ClientError::Timeout { .. }) => {
+                Err(no_controller(session.client.config().api_timeout).into())
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::config::ClientConfig;
 use super::error::ClientError;
-use super::{DIAL_ALONE_MAX, login, security};
+use super::{ALONE_MAX, login, security};
 use crate::types::limits;
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::wire::api::{ApiKey, Request};
@@ -431,7 +431,7 @@ async fn dial<T: Send + 'static, E: Send + 'static, F: Future<Output = Result<T,
         if let Some(address) = addresses.next() {
             open.spawn(meet(address));
         }
-        match tokio::time::timeout(DIAL_ALONE_MAX, open.join_next()).await {
+        match tokio::time::timeout(ALONE_MAX, open.join_next()).await {
             Ok(Some(Ok(Ok(met)))) => return Ok(met),
             Ok(Some(Ok(Err(error)))) => failed = Some(error),
             Ok(None) => return Err(failed),

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::task::JoinSet;
 
 mod admin;
@@ -119,8 +120,8 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(3);
 /// The first wait for a transaction that is being ended.
 const TRANSACTION_BACKOFF: Duration = Duration::from_millis(10);
 
-/// How long a connection is waited for before the next server is tried beside it.
-const DIAL_ALONE_MAX: Duration = Duration::from_millis(250);
+/// How long one server is waited for before the next one is tried beside it.
+const ALONE_MAX: Duration = Duration::from_millis(250);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -317,6 +318,31 @@ impl Client {
         Err(late.unwrap_or(ClientError::NoBroker { tried }))
     }
 
+    /// The same for a request that a broker may hold back: none is waited for alone for long, and the first answer counts. Those that
+    /// were asked before its broker come last from then on.
+    pub(crate) async fn call_quickest<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        let targets = self.anybody();
+        let call = async |target: &Target| self.connection(target.clone(), Lane::General).await?.call(request).await;
+        let in_turn = async |(turn, target)| {
+            tokio::time::sleep(ALONE_MAX * turn).await;
+            (target, call(target).await)
+        };
+        let mut asked: FuturesUnordered<_> = (0..).zip(&targets).map(in_turn).collect();
+        let mut failed = ClientError::NoBroker { tried: Vec::new() };
+        while let Some((target, answered)) = asked.next().await {
+            match answered {
+                Err(error) if error.is_retriable() => failed = if failed.is_connecting() { error } else { failed },
+                answered => {
+                    let mut silent = lock(&self.shared.silent);
+                    silent.extend(targets.iter().take_while(|before| *before != target).cloned());
+                    silent.remove(target);
+                    return answered;
+                }
+            }
+        }
+        Err(failed)
+    }
+
     /// Whom [`Client::call_any`] asks, one after the other.
     fn anybody(&self) -> Vec<Target> {
         let cluster = self.cluster();
@@ -454,7 +480,7 @@ impl Dials<'_> {
             if self.open.is_empty() {
                 self.dial()?;
             }
-            match tokio::time::timeout(DIAL_ALONE_MAX, self.open.join_next()).await {
+            match tokio::time::timeout(ALONE_MAX, self.open.join_next()).await {
                 Ok(Some(Ok(dialled))) => return Some(dialled),
                 // A task that broke has no answer; the others have.
                 Ok(Some(Err(_)) | None) => {}

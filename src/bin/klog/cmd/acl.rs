@@ -125,7 +125,7 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             && host.is_none_or(|host| host == acl.rule.host)
             && (!only_deny || acl.rule.permission == Permission::Deny)
     };
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let admin = session.client.admin();
     let acls: Vec<Acl> = session.wait(admin.describe_acls())?.into_iter().filter(is_meant).collect();
     if acls.is_empty() {

@@ -35,18 +35,17 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let failure = Failure::usage(format!("--user '{user}' would hold back nobody: a quota names a user as they log in"));
         return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
     }
-    alter(matches, talk, &somebody(matches)?, &limits)
+    let of = somebody(matches)?;
+    alter(&Session::open(matches, talk)?, matches, talk, &of, &limits)
 }
 
 /// Takes quotas of one owner away, all of them where none is named.
 pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let of = somebody(matches)?;
     let mut keys: Vec<String> = texts(matches, "limit").into_iter().map(str::to_owned).collect();
-    let known = {
-        let session = Session::open(matches, talk)?;
-        let known = session.wait(session.client.admin().describe_quotas(&of))?;
-        known.into_iter().find(|(owner, _)| *owner == of).map(|(_, limits)| limits).unwrap_or_default()
-    };
+    let session = Session::open_current(matches, talk)?;
+    let known = session.wait(session.client.admin().describe_quotas(&of))?;
+    let known = known.into_iter().find(|(owner, _)| *owner == of).map(|(_, limits)| limits).unwrap_or_default();
     if let Some(missing) = keys.iter().find(|key| !known.contains_key(*key)).cloned().or(known.is_empty().then(|| "quota".to_owned())) {
         let failure = Failure::failed("no_quota", format!("{} has no {missing}", named(&of)));
         return Err(failure.hint("klog quota list shows what there is").into());
@@ -54,11 +53,10 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if keys.is_empty() {
         keys = known.into_keys().collect();
     }
-    alter(matches, talk, &of, &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>())
+    alter(&session, matches, talk, &of, &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>())
 }
 
-fn alter(matches: &ArgMatches, talk: Talk, of: &QuotaOwner, limits: &[(String, Option<f64>)]) -> anyhow::Result<()> {
-    let session = Session::open(matches, talk)?;
+fn alter(session: &Session, matches: &ArgMatches, talk: Talk, of: &QuotaOwner, limits: &[(String, Option<f64>)]) -> anyhow::Result<()> {
     session.wait(session.client.admin().alter_quotas(of, limits, matches.get_flag("dry-run")))?;
     let mut report = Report::new(talk, "quotas", HEADERS);
     limits.iter().for_each(|(key, value)| add(&mut report, of, key, *value));

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, Each, by_topic, is_moved};
+use crate::client::Topics;
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 use crate::wire::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
-use crate::wire::api::k55_describe_quorum::{DescribeQuorumRequest, RequestPartition, RequestTopic};
+use crate::wire::api::k55_describe_quorum::{
+    DescribeQuorumRequest, RequestPartition, RequestTopic, ResponseCurrentVoter, ResponseObserver,
+};
 use crate::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
 use crate::wire::error::ErrorCode;
 
@@ -68,50 +71,49 @@ fn member(id: i32, directory: Uuid, log_end: i64, last_fetch_ms: i64, last_caugh
 impl Admin {
     /// The metadata quorum as its leader sees it.
     pub async fn describe_quorum(&self) -> Result<QuorumInfo, ClientError> {
-        let topic = RequestTopic { topic_name: METADATA_TOPIC.to_owned(), partitions: vec![RequestPartition { partition_index: 0 }] };
-        let request = DescribeQuorumRequest { topics: vec![topic] };
-        let what = || "DescribeQuorum".to_owned();
+        self.client.retry("DescribeQuorum", || self.describe_quorum_once()).await
+    }
+
+    /// Goes on with a broker that is in touch with the controller: one that is cut off tells how things were, and nothing in its answers shows
+    /// that. Brokers hand the question about the quorum on, so who answers it is in touch, also with a refusal. Where they do not know the
+    /// question, everything stays as it is.
+    ///
+    /// An error where no broker finds a controller within `default.api.timeout.ms`.
+    pub async fn catch_up(&self) -> Result<(), ClientError> {
+        let finds_none = |error: &ClientError| {
+            matches!(error, ClientError::Timeout { .. })
+                || matches!(error.code(), Some(ErrorCode::NotLeaderOrFollower | ErrorCode::NotController | ErrorCode::RequestTimedOut))
+        };
         self.client
-            .retry("DescribeQuorum", async || {
-                let response = self.client.call_any(&request).await?;
-                ClientError::check(what, response.error_code, response.error_message)?;
-                let partition = response.topics.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
-                let Some(p) = partition else { return Err(ClientError::broker(what(), ErrorCode::UnknownServerError, None)) };
-                ClientError::check(what, p.error_code, p.error_message)?;
-                let voters = p.current_voters.into_iter();
-                let observers = p.observers.into_iter();
-                let mut quorum = QuorumInfo {
-                    leader: BrokerId::new(p.leader_id),
-                    term: p.leader_epoch,
-                    committed: p.high_watermark,
-                    voters: voters
-                        .filter_map(|v| {
-                            member(
-                                v.replica_id,
-                                v.replica_directory_id,
-                                v.log_end_offset,
-                                v.last_fetch_timestamp,
-                                v.last_caught_up_timestamp,
-                            )
-                        })
-                        .collect(),
-                    observers: observers
-                        .filter_map(|o| {
-                            member(
-                                o.replica_id,
-                                o.replica_directory_id,
-                                o.log_end_offset,
-                                o.last_fetch_timestamp,
-                                o.last_caught_up_timestamp,
-                            )
-                        })
-                        .collect(),
-                };
-                quorum.voters.sort_by_key(|voter| voter.id);
-                quorum.observers.sort_by_key(|observer| observer.id);
-                Ok(quorum)
-            })
-            .await
+            .retry("DescribeQuorum", async || self.describe_quorum_once().await.err().filter(finds_none).map_or(Ok(()), Err))
+            .await?;
+        self.client.metadata(Topics::None).await.map(drop)
+    }
+
+    async fn describe_quorum_once(&self) -> Result<QuorumInfo, ClientError> {
+        let topic = RequestTopic { topic_name: METADATA_TOPIC.to_owned(), partitions: vec![RequestPartition { partition_index: 0 }] };
+        let what = || "DescribeQuorum".to_owned();
+        let response = self.client.call_quickest(&DescribeQuorumRequest { topics: vec![topic] }).await?;
+        ClientError::check(what, response.error_code, response.error_message)?;
+        let partition = response.topics.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
+        let Some(p) = partition else { return Err(ClientError::broker(what(), ErrorCode::UnknownServerError, None)) };
+        ClientError::check(what, p.error_code, p.error_message)?;
+        let voter = |v: ResponseCurrentVoter| {
+            member(v.replica_id, v.replica_directory_id, v.log_end_offset, v.last_fetch_timestamp, v.last_caught_up_timestamp)
+        };
+        let observer = |o: ResponseObserver| {
+            member(o.replica_id, o.replica_directory_id, o.log_end_offset, o.last_fetch_timestamp, o.last_caught_up_timestamp)
+        };
+        let mut quorum = QuorumInfo {
+            leader: BrokerId::new(p.leader_id),
+            term: p.leader_epoch,
+            committed: p.high_watermark,
+            voters: p.current_voters.into_iter().filter_map(voter).collect(),
+            observers: p.observers.into_iter().filter_map(observer).collect(),
+        };
+        quorum.voters.sort_by_key(|voter| voter.id);
+        quorum.observers.sort_by_key(|observer| observer.id);
+        Ok(quorum)
     }
 
     /// The features of one broker and the levels that the cluster uses.

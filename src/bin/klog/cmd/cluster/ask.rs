@@ -8,7 +8,7 @@ use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, Quoru
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
-use super::NO_CONTROLLER;
+use super::no_controller;
 use crate::cmd::flags::{parse_partitions, texts};
 use crate::cmd::place::partitions_of;
 use crate::exit::{FAILED, Failure, Silent};
@@ -25,7 +25,6 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let admin = session.client.admin();
     let cluster = session.wait(admin.describe_cluster())?;
-    let quorum = quorum_of(&session);
     let mut report = Report::new(talk, "brokers", &["broker", "address", "rack", "controller"]);
     let (mut brokers, mut apis) = (Vec::new(), Vec::new());
     for broker in &cluster.brokers {
@@ -47,6 +46,8 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         brokers.push(object);
         apis.push((broker.id, ranges, features, failed));
     }
+    // Last, for brokers that look for a controller answer nothing that is asked behind this.
+    let quorum = quorum_of(&session);
     let has_no_controller = matches!(quorum, Ok(None));
     let quorum = quorum.ok().flatten();
     let verdict =
@@ -82,7 +83,7 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.table(&["broker", "api", "from", "to"], &apis.iter().flat_map(of).collect::<Vec<_>>())?;
     }
     if has_no_controller {
-        let Failure { message, hint, .. } = no_controller();
+        let Failure { message, hint, .. } = no_controller(controller_max(&session));
         talk.warn(format!("{message}: {}", hint.unwrap_or_default()));
     }
     for (id, _, _, failed) in &apis {
@@ -112,7 +113,7 @@ fn feature_row(broker: i32, feature: &Feature) -> Vec<String> {
 /// Shows the quorum.
 pub fn quorum(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
-    let quorum = quorum_of(&session)?.ok_or_else(no_controller)?;
+    let quorum = quorum_of(&session)?.ok_or_else(|| no_controller(controller_max(&session)))?;
     match talk.json {
         true => talk.object(&quorum_object(&quorum))?,
         false => show_quorum(&quorum, talk)?,
@@ -122,13 +123,14 @@ pub fn quorum(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Asks the controller; `None` where there is none: then the brokers would go on looking for one, and we on asking.
 fn quorum_of(session: &Session) -> Result<Option<QuorumInfo>, ClientError> {
-    let asked = session.wait(async { tokio::time::timeout(CONTROLLER_MAX, session.client.admin().describe_quorum()).await });
-    asked.map_or(Ok(None), |quorum| quorum.map(Some))
+    match session.wait(async { tokio::time::timeout(CONTROLLER_MAX, session.client.admin().describe_quorum()).await }) {
+        Ok(Err(ClientError::Timeout { .. })) | Err(_) => Ok(None),
+        Ok(quorum) => quorum.map(Some),
+    }
 }
 
-fn no_controller() -> Failure {
-    let message = format!("the brokers found no controller within {} s", CONTROLLER_MAX.as_secs());
-    Failure::failed("no_controller", message).hint(NO_CONTROLLER)
+fn controller_max(session: &Session) -> Duration {
+    CONTROLLER_MAX.min(session.client.config().api_timeout)
 }
 
 fn quorum_object(quorum: &QuorumInfo) -> Value {
@@ -175,7 +177,7 @@ fn show_quorum(quorum: &QuorumInfo, talk: Talk) -> anyhow::Result<()> {
 /// Elects leaders.
 pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let unclean = matches.get_flag("unclean");
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "result"]);
     let named = named(matches, &session, &mut report)?;
     if matches.get_flag("dry-run") {

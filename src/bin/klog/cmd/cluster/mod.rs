@@ -130,6 +130,11 @@ fn unless_kept(error: anyhow::Error, home: &Home, up: &str) -> anyhow::Error {
 pub const NO_CONTROLLER: &str =
     "a majority of the voters has to run and reach each other (one with a new disk does not count): klog cluster status shows them";
 
+/// No broker has found one in that time.
+pub fn no_controller(within: std::time::Duration) -> Failure {
+    Failure::failed("no_controller", format!("the brokers found no controller within {} s", within.as_secs_f64())).hint(NO_CONTROLLER)
+}
+
 /// How a node comes back that does not run.
 fn way_back(id: BrokerId, is: State) -> Option<String> {
     match is {

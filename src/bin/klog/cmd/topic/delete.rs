@@ -11,7 +11,7 @@ use crate::session::Session;
 
 /// Deletes topics after asking.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let (found, missing) = find(&session, matches, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
     let mut report = Report::new(talk, "topics", &["topic", "result"]);

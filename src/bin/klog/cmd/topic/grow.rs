@@ -20,7 +20,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let digits = to.strip_prefix('+').unwrap_or(to);
     let number: i32 = digits.parse().ok().filter(|number| 0 < *number).ok_or_else(refused)?;
 
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let now = i32::try_from(session.wait(session.client.topic_now(&topic, false))?.partitions.len())?;
     let count = if to.starts_with('+') { now.checked_add(number).ok_or_else(refused)? } else { number };
     session.wait(session.client.admin().create_partitions(&topic, count, &assignment, dry))?;

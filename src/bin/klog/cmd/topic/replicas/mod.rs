@@ -54,7 +54,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if texts(matches, "topic").is_empty() && !matches!(wish, Wish::Show) {
         return Err(Failure::usage("no topic was given").hint("klog topic replicas TOPIC -r N").into());
     }
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let (topics, missing) = find(&session, matches, true)?;
     let wanted = |partition: &PartitionInfo| partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()));
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "from", "to", "result"]);
