@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::{Child, ChildStdin, Command, Stdio};
+use std::time::Duration;
 
 use nix::fcntl::OFlag;
 use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
@@ -419,6 +420,29 @@ fn the_first_record_of_a_topic_waits_for_a_broker_as_others_do() {
     watched.set_cut(false);
     assert!(child.wait().unwrap().success());
     check(&watched.node, &["consume", "u", "-e"], "b\n");
+}
+
+#[test]
+fn a_topic_that_was_given_up_in_an_outage_is_written_after_it() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t", "u"], b"");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", &watched.address, "produce", "-J"]);
+    command.args(["default.api.timeout.ms=1000", "request.timeout.ms=1000", "delivery.timeout.ms=2000"].map(|set| format!("-X{set}")));
+    let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut stdin, mut said) = (child.stdin.take().unwrap(), BufReader::new(child.stderr.take().unwrap()).lines());
+    writeln!(stdin, r#"{{"topic":"t","value":"a"}}"#).unwrap();
+    until_written(&watched.node);
+    watched.set_cut(true);
+    writeln!(stdin, r#"{{"topic":"u","value":"b"}}"#).unwrap();
+    assert!(said.any(|line| line.unwrap().contains("record 2")));
+    watched.set_cut(false);
+    until("the topic is tried again", Duration::from_secs(20), || {
+        writeln!(stdin, r#"{{"topic":"u","value":"c"}}"#).unwrap();
+        ok(&watched.node, &["consume", "u", "-e"], b"").starts_with(b"c\n").then_some(())
+    });
+    drop(stdin);
+    assert_eq!(child.wait().unwrap().code(), Some(1));
 }
 
 #[test]

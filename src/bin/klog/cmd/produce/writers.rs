@@ -31,7 +31,7 @@ pub struct Writers<'a> {
     create: Option<&'a Create>,
     talk: Talk,
     named: BTreeMap<String, TopicWriter>,
-    /// Why others could not be opened, and since when.
+    /// Why others could not be opened, and until when that is taken to hold.
     missing: BTreeMap<String, (Instant, String)>,
     /// Topics that were made for this input, with as many partitions as the cluster gives any, and how many they were given since.
     growing: BTreeMap<TopicName, Option<i32>>,
@@ -62,14 +62,16 @@ impl<'a> Writers<'a> {
     /// The writer for a topic that a record names. What to do about a missing one is said once.
     pub fn named(&mut self, producer: &Producer, topic: &str) -> Result<&mut TopicWriter, Failure> {
         if !self.named.contains_key(topic) {
-            if let Some((_, why)) = self.missing.get(topic).filter(|(since, _)| since.elapsed() < AGAIN_AFTER) {
+            if let Some((_, why)) = self.missing.get(topic).filter(|(until, _)| Instant::now() < *until) {
                 return Err(Failure::failed("unknown_topic", why));
             }
             let name = TopicName::new(topic).map_err(|error| exit::explain(&ClientError::from(error).into()))?;
             let found = self.await_topic(&name);
+            // An outage may end at any moment. The next question comes soon enough to count as part of it, and does not wait anew.
+            let rest = if found.as_ref().is_err_and(ClientError::is_retriable) { SAME_OUTAGE_WITHIN / 2 } else { AGAIN_AFTER };
             let writer = self.open_as(producer, &name, found).map_err(|error| {
                 let failure = exit::explain(&error);
-                self.missing.insert(topic.to_owned(), (Instant::now(), failure.message.clone()));
+                self.missing.insert(topic.to_owned(), (Instant::now() + rest, failure.message.clone()));
                 failure
             })?;
             self.named.insert(topic.to_owned(), writer);
