@@ -148,7 +148,7 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
     }
     page.add("kafka_consumergroup_members", "gauge", "Members of a group that is coordinated here.", members);
     page.add("kafka_consumergroup_current_offset", "gauge", "Where a group is.", positions);
-    page.add("kafka_consumergroup_lag", "gauge", "Records that a group has still to read.", lags);
+    page.add("kafka_consumergroup_lag", "gauge", "Offsets from where a group is to the high watermark.", lags);
 }
 
 fn requests(meter: &Meter, page: &mut Page) {
