@@ -405,3 +405,16 @@ fn a_member_ends_where_the_log_has_grown_up_to_its_position_again() {
     let watched = read_beyond_the_end(3);
     assert_eq!(Following::start(&watched.node, &["t", "-g", "g", "-e"]).ended().0, Some(0));
 }
+
+#[test]
+fn a_newest_record_that_is_not_told_is_not_shown_as_none() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    watched.answers_some(|asked: ListOffsetsRequest| {
+        let failed = k02::ResponsePartition { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() };
+        let topics = vec![k02::ResponseTopic { name: "t".into(), partitions: vec![failed] }];
+        (asked.topics[0].partitions[0].timestamp == -3).then(|| ListOffsetsResponse { topics, ..Default::default() })
+    });
+    let (code, said) = through(&watched, "topic offsets t", b"");
+    assert!(code == Some(1) && said.contains("UNKNOWN_SERVER_ERROR"), "{said}");
+}

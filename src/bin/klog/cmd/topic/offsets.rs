@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::{Isolation, ListedOffset, OffsetSpec, together};
+use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, together};
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde_json::json;
 
@@ -41,7 +41,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let all: Vec<TopicPartition> = found.iter().flatten().flatten().cloned().collect();
     let mut ends = Ends::read_as(&session, &all, isolation)?;
     // Who did not say where it ends was waited for already.
-    let newest = newest(&session, ends.partitions())?;
+    let newest = newest(&session, &mut ends)?;
     let mut asked: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
     for (given, edge) in &edges {
         let found = place::resolve(&session, *edge, &ends)?;
@@ -102,8 +102,16 @@ fn add(
     report.add(row, object);
 }
 
-fn newest<'a>(session: &Session, tps: impl Iterator<Item = &'a TopicPartition>) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
-    let asked: Vec<(TopicPartition, OffsetSpec)> = tps.map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
-    let each = session.wait(session.client.admin().list_offsets(&asked, Isolation::ReadUncommitted))?;
-    Ok(each.into_iter().filter_map(|(tp, listed)| Some((tp, listed.ok()?))).collect())
+/// The records with the largest timestamps, of brokers that are new enough to know the question.
+fn newest(session: &Session, ends: &mut Ends) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
+    let asked: Vec<(TopicPartition, OffsetSpec)> = ends.partitions().map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
+    let mut found = BTreeMap::new();
+    for (tp, listed) in session.wait(session.client.admin().list_offsets(&asked, Isolation::ReadUncommitted))? {
+        match listed {
+            Ok(listed) => drop(found.insert(tp, listed)),
+            Err(ClientError::Unsupported { .. }) => {}
+            Err(error) => ends.failed.push((tp, error)),
+        }
+    }
+    Ok(found)
 }
