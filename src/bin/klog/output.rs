@@ -94,6 +94,8 @@ pub struct Talk {
     pub verbose: bool,
     /// Not `--no-headers`.
     pub headers: bool,
+    /// `--dry-run`, of a verb that has it.
+    pub dry: bool,
 }
 
 impl Talk {
@@ -104,6 +106,7 @@ impl Talk {
             quiet: matches.get_flag("quiet"),
             verbose: matches.get_flag("verbose"),
             headers: !matches.get_flag("no-headers"),
+            dry: matches!(matches.try_get_one("dry-run"), Ok(Some(true))),
         }
     }
 
@@ -132,9 +135,11 @@ impl Talk {
         let _ = io::stderr().write_all(format!("klog: {}\n", harmless(text)).as_bytes());
     }
 
-    /// Writes the one JSON object of this command.
+    /// Writes the one JSON object of this command. That of a dry run says so: whoever reads it later has not seen the flags.
     pub fn object(&self, value: &Value) -> io::Result<()> {
-        self.line(value.to_string())
+        let Some(mut object) = value.as_object().filter(|_| self.dry).cloned() else { return self.line(value.to_string()) };
+        object.insert("dry_run".to_owned(), Value::Bool(true));
+        self.line(Value::Object(object).to_string())
     }
 
     /// Writes a line of data.

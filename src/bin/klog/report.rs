@@ -50,6 +50,9 @@ impl Report {
             false if self.rows.is_empty() && self.failed => {}
             false => self.talk.table(self.headers, &self.rows)?,
         }
+        if self.talk.dry && !self.talk.json && !self.headers.contains(&"result") {
+            self.talk.note("nothing was changed (--dry-run)");
+        }
         if self.failed { Err(Silent(FAILED).into()) } else { Ok(()) }
     }
 }

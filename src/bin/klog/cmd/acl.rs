@@ -81,7 +81,7 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     let mut report = Report::new(talk, "acls", HEADERS);
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         acls.iter().for_each(|acl| add_row(&mut report, acl));
         return report.finish();
     }
@@ -133,7 +133,7 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(failure.hint("klog acl list shows what there is").into());
     }
     let mut report = Report::new(talk, "acls", HEADERS);
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         acls.iter().for_each(|acl| add_row(&mut report, acl));
         return report.finish();
     }

@@ -103,7 +103,7 @@ pub fn unset(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// All changes or none, of one broker or of the default for all.
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let broker = broker(matches)?;
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let session = Session::open(matches, talk)?;
     let resource = match broker {
         Some(id) => ConfigResource::broker(id),

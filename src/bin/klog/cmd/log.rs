@@ -256,7 +256,7 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let path = Path::new(text(matches, "folder").unwrap_or_default());
     let partitions = find(matches)?;
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let folder = inspect::data_folder(path, &partitions);
     // Held to the end: a broker that starts meanwhile is told so.
     let _lock = match DataFolder::open(&folder) {

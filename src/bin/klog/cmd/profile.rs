@@ -105,7 +105,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let name = name(matches);
     let file = Profiles::read()?;
     let profile = file.profiles.get(name).ok_or_else(|| unknown(&file, name))?;
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         return done(name, "would be deleted", talk);
     }
     talk.confirm(&format!("Delete profile {name} ({})?", profile.brokers), matches.get_flag("yes"))?;

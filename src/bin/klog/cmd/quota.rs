@@ -36,7 +36,7 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
     }
     let of = somebody(matches)?;
-    alter(&Session::open(matches, talk)?, matches, talk, &of, &limits)
+    alter(&Session::open(matches, talk)?, talk, &of, &limits)
 }
 
 /// Takes quotas of one owner away, all of them where none is named.
@@ -53,11 +53,11 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if keys.is_empty() {
         keys = known.into_keys().collect();
     }
-    alter(&session, matches, talk, &of, &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>())
+    alter(&session, talk, &of, &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>())
 }
 
-fn alter(session: &Session, matches: &ArgMatches, talk: Talk, of: &QuotaOwner, limits: &[(String, Option<f64>)]) -> anyhow::Result<()> {
-    session.wait(session.client.admin().alter_quotas(of, limits, matches.get_flag("dry-run")))?;
+fn alter(session: &Session, talk: Talk, of: &QuotaOwner, limits: &[(String, Option<f64>)]) -> anyhow::Result<()> {
+    session.wait(session.client.admin().alter_quotas(of, limits, talk.dry))?;
     let mut report = Report::new(talk, "quotas", HEADERS);
     limits.iter().for_each(|(key, value)| add(&mut report, of, key, *value));
     report.finish()

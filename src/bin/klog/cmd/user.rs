@@ -110,7 +110,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let only = mechanism(matches);
     let session = Session::open(matches, talk)?;
     let admin = session.client.admin();
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     if !dry {
         session.confirm(talk, &format!("Delete {}?", users.join(", ")), matches.get_flag("yes"))?;
     }

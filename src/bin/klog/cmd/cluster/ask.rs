@@ -180,7 +180,7 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open_current(matches, talk)?;
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "result"]);
     let named = named(matches, &session, &mut report)?;
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         would_lead(&session, named.as_deref(), unclean, &mut report)?;
         return report.finish();
     }

@@ -44,7 +44,7 @@ pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     state.is_down().map_err(failure)?;
     let data_of = |state: &ClusterState| state.nodes.iter().map(|node| node.data.display().to_string()).collect::<Vec<_>>();
     let data = data_of(&state);
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         if talk.json {
             talk.object(&json!({ "name": name, "data": data, "removed": false }))?;
         }

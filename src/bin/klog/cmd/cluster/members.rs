@@ -48,7 +48,7 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn decommission(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (home, id) = (home(matches)?, node_id(text(matches, "node").unwrap_or_default())?);
     let runtime = runtime()?;
-    let (dry, yes) = (matches.get_flag("dry-run"), matches.get_flag("yes"));
+    let (dry, yes) = (talk.dry, matches.get_flag("yes"));
     // Nobody's turn is taken for a look and a question: others need not wait until it is answered.
     let state = Cluster::peek(&home).map_err(failure)?;
     // Nothing is to be undone yet: a signal ends this, and the question below, as it ends any program.

@@ -17,7 +17,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let (groups, missing) = find(&session, matches)?;
     let mut report = Report::new(talk, "groups", &["group", "result"]);
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         for (group, info) in session.wait(session.client.admin().describe_groups(&groups))? {
             let object = json!({ "group": group });
             match info {
@@ -59,7 +59,7 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let failure = Failure::failed("nothing_committed", format!("group '{group}' has committed nothing for topic '{topic}'"));
         report.fail(json!({ "group": group, "topic": topic }), failure);
     }
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;
         let info = described.into_iter().next().map(|(_, info)| info).transpose()?;
         for tp in &tps {
@@ -119,7 +119,7 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     members.retain(|member| named.is_empty() || named.iter().any(|name| is(member, name)));
     let row = |member: &GroupMember, result: &str| vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()];
     let object = |member: &GroupMember| json!({ "group": group, "member": member.id, "client_id": member.client_id });
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         members.iter().for_each(|member| report.add(row(member, "would be put out"), object(member)));
     } else if !members.is_empty() {
         session.confirm(

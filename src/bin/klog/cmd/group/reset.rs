@@ -60,7 +60,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if !left_out.is_empty() {
         talk.warn(format!("left out, for there is no position to go by: {}", list_of(left_out)));
     }
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let from = |tp: &TopicPartition| committed.get(tp).map(|committed| committed.offset);
     let row = |tp: &TopicPartition, to: Offset| {
         vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), or_dash(from(tp)), to.to_string()]

@@ -71,7 +71,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         unknown_settings: RefCell::default(),
         talk,
     };
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         return mirror.show(&topics, &target);
     }
     let topics = mirror.make_all(topics, &target)?;

@@ -32,10 +32,13 @@ fn show(entries: &[ConfigEntry], talk: Talk, topic: &str, keys: &[&str]) -> anyh
         report.add(vec![entry.name.clone(), value_of(entry), source_of(entry.source).to_owned()], config_json(entry));
     }
     for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
-        let failure = Failure::failed("unknown_setting", format!("topics have no setting '{key}'"));
-        report.fail(json!({ "name": key }), failure.hint(format!("klog topic config get {topic} lists them")));
+        report.fail(json!({ "name": key }), no_setting(topic, key));
     }
     report.finish()
+}
+
+fn no_setting(topic: &str, key: &str) -> Failure {
+    Failure::failed("unknown_setting", format!("topics have no setting '{key}'")).hint(format!("klog topic config get {topic} lists them"))
 }
 
 /// Gives settings a value.
@@ -67,24 +70,59 @@ fn pairs(matches: &ArgMatches, op: fn(String) -> AlterOp) -> Result<Vec<AlterCon
 /// All changes or none, then what the settings are now.
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
-    let dry = matches.get_flag("dry-run");
     let session = Session::open(matches, talk)?;
-    session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, dry))?;
+    session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
+    if talk.dry {
+        return show_plan(&session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true))?, talk, topic, changes);
+    }
     let mut entries = session.topic_settings(topic)?;
-    if dry {
-        talk.note("could be changed; nothing was");
-    } else {
-        // Brokers learn of it one after the other, and what was before must not be shown as what came of it.
-        let until = Instant::now() + SHOWN_WITHIN;
-        while !changes.iter().all(|change| is_known(change, &entries)) && Instant::now() < until {
-            session.wait(async { tokio::time::sleep(LOOK_EVERY).await });
-            entries = session.topic_settings(topic)?;
-        }
-        if !changes.iter().all(|change| is_known(change, &entries)) {
-            talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
-        }
+    // Brokers learn of it one after the other, and what was before must not be shown as what came of it.
+    let until = Instant::now() + SHOWN_WITHIN;
+    while !changes.iter().all(|change| is_known(change, &entries)) && Instant::now() < until {
+        session.wait(async { tokio::time::sleep(LOOK_EVERY).await });
+        entries = session.topic_settings(topic)?;
+    }
+    if !changes.iter().all(|change| is_known(change, &entries)) {
+        talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
     }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
+}
+
+/// Shows what these settings are, and would be.
+fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterConfig]) -> anyhow::Result<()> {
+    let mut report = Report::new(talk, "configs", &["setting", "value", "source", "would be"]);
+    for change in changes {
+        let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else {
+            report.fail(json!({ "name": change.name }), no_setting(topic, &change.name));
+            continue;
+        };
+        let (to, mut object) = (changed(entry, &change.op), config_json(entry));
+        object["to"] = json!(to);
+        let to = to.unwrap_or_else(|| "(the brokers')".to_owned());
+        report.add(vec![entry.name.clone(), value_of(entry), source_of(entry.source).to_owned(), to], object);
+    }
+    report.finish()
+}
+
+/// The value that a setting would have; `None` where the broker does not say which one it falls back on.
+fn changed(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
+    let items = |list: &str| list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect::<Vec<_>>();
+    let mut list = items(entry.value.as_deref().unwrap_or_default());
+    match op {
+        AlterOp::Set(value) => return Some(value.clone()),
+        AlterOp::Delete if entry.source != ConfigSource::Topic => return entry.value.clone(),
+        AlterOp::Delete => return inherited(entry),
+        AlterOp::Append(more) => list.extend(items(more).into_iter().filter(|item| !list.contains(item)).collect::<Vec<_>>()),
+        AlterOp::Subtract(less) => list.retain(|item| !items(less).contains(item)),
+    }
+    Some(list.join(","))
+}
+
+/// What a topic would take from the brokers. Some of their settings count in other units, and are named with it.
+fn inherited(entry: &ConfigEntry) -> Option<String> {
+    let next = entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some())?;
+    let unit = next.name.rsplit('.').next().filter(|last| matches!(*last, "hours" | "minutes"));
+    Some([next.value.as_deref(), unit].into_iter().flatten().collect::<Vec<_>>().join(" "))
 }
 
 /// Whether these settings are of after the change. A broker may write a value in its own way, which looks like another one.

@@ -28,7 +28,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topic =
         |name: &str| NewTopic { name: name.to_owned(), partitions, replicas, assignment: assignment.clone(), configs: configs.clone() };
     let topics: Vec<NewTopic> = names(matches, "topic").into_iter().map(topic).collect();
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let lenient = matches.get_flag("if-not-exists");
 
     let session = Session::open(matches, talk)?;

@@ -15,7 +15,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (found, missing) = find(&session, matches, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
     let mut report = Report::new(talk, "topics", &["topic", "result"]);
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         for name in &names {
             report.add(vec![name.to_string(), "would be deleted".into()], json!({ "name": name.as_str(), "deleted": false }));
         }

@@ -15,7 +15,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topic = TopicName::new(text(matches, "topic").unwrap_or_default()).map_err(klog::client::ClientError::from)?;
     let to = text(matches, "to").unwrap_or_default();
     let assignment = assignment(matches)?;
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let refused = || Failure::usage(format!("'{to}' is not a number of partitions"));
     let digits = to.strip_prefix('+').unwrap_or(to);
     let number: i32 = digits.parse().ok().filter(|number| 0 < *number).ok_or_else(refused)?;

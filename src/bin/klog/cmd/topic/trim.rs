@@ -40,7 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for (tp, error) in std::mem::take(&mut ends.failed) {
         report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error);
     }
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let deleted = |tp: &TopicPartition, to: Offset| ends.of(tp).map_or(0, |(start, _)| (to - start).get().max(0));
     let total: i64 = targets.iter().map(|(tp, to)| deleted(tp, *to)).sum();
     if dry {

@@ -42,7 +42,7 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
             Err(error) => report.fail(json!({ "transactional_id": id }), error),
         }
     }
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         for TransactionInfo { id, .. } in &open {
             report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false }));
         }
@@ -101,7 +101,7 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
             "aborted": aborted,
         })
     };
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         report.add(row("would be aborted"), object(false));
         return report.finish();
     }

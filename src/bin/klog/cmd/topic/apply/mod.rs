@@ -62,7 +62,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let path = text(matches, "file").unwrap_or_default();
     let declared = read(path)?;
     let prune = matches.get_flag("prune");
-    let dry = matches.get_flag("dry-run");
+    let dry = talk.dry;
     let session = Session::open_current(matches, talk)?;
     let cluster = match declared.topics.values().any(|topic| topic.replicas.is_some()) {
         true => Arc::new(session.wait(session.client.admin().after_reassignments())?.0),

@@ -192,7 +192,7 @@ fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk:
         talk.note("nothing is moving");
         return Ok(());
     }
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         moves.iter().for_each(|each| add(report, each, "would be taken back"));
         return Ok(());
     }
@@ -215,7 +215,7 @@ fn do_moves(
     wait: Duration,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    if matches.get_flag("dry-run") {
+    if talk.dry {
         moves.iter().for_each(|each| add(report, each, "would move"));
         return Ok(());
     }
