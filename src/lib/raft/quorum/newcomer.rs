@@ -43,7 +43,9 @@ impl<D: Disk> Quorum<D> {
     /// older copy. False for any other message.
     pub(super) fn tells_of_lost_log(&mut self, m: &Said) -> bool {
         let log = &self.node.raft.raft_log;
-        let is_lost = m.get_msg_type() == MessageType::MsgHeartbeat && log.last_index() < m.commit;
+        // A copy may be long enough and yet end in entries that were replaced since. Only one of this leader's own vouches for those before it.
+        let may_differ = log.committed < m.commit && log.last_term() < m.term;
+        let is_lost = m.get_msg_type() == MessageType::MsgHeartbeat && (log.last_index() < m.commit || may_differ);
         if is_lost {
             let mut answer = Said { to: m.from, from: m.to, term: m.term, index: m.commit, reject: true, ..Said::default() };
             answer.set_msg_type(MessageType::MsgAppendResponse);
@@ -101,11 +103,12 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// A follower that ends before what it once had has lost its log: the crate would take that for an old answer, and leave it behind for ever.
+    /// A follower that denies what it once had has lost its log: the crate would take that for an old answer, and leave it behind for ever.
     pub(super) fn see_lost_log(&mut self, m: &Said) {
         let raft = &mut self.node.raft;
         let rejects = m.get_msg_type() == MessageType::MsgAppendResponse && m.reject && m.term == raft.term;
-        if rejects && let Some(progress) = raft.mut_prs().get_mut(m.from).filter(|progress| m.reject_hint < progress.matched) {
+        let had_it = |matched: u64| m.reject_hint < matched || m.index <= matched;
+        if rejects && let Some(progress) = raft.mut_prs().get_mut(m.from).filter(|progress| had_it(progress.matched)) {
             progress.matched = m.reject_hint.min(BEGINNING.index);
         }
     }

@@ -1,5 +1,7 @@
 //! Voters whose disks were replaced: they have forgotten what they helped to commit.
 
+use std::collections::BTreeMap;
+
 use super::random::storm;
 use super::world::{ELECTION_TICKS, Files, World, id};
 use crate::raft::Change;
@@ -93,11 +95,40 @@ fn a_leader_that_goes_on_tells_an_older_copy_the_rest() {
     world.cut.clear();
     world.steps_until(40, "it has caught up", |world| world.nodes[&3].applied == world.nodes[&1].applied);
     world.step();
+    come_back_with(&mut world, copy, 1);
+}
+
+#[test]
+fn what_an_older_copy_has_that_was_never_committed_is_not_applied() {
+    let mut world = World::new(3, 3);
+    world.quorum(3).campaign();
+    world.steps_until(10, "it leads", |world| world.leader() == Some(3) && world.nodes[&1].applied == world.nodes[&3].applied);
+    world.step();
+    world.partition(&[3]);
+    for _ in 0..5 {
+        assert!(world.propose(3));
+    }
+    world.step();
+    let copy = world.nodes[&3].disk.0.borrow().durable.clone();
+    world.crash(3);
+    world.steps_until(100, "another leads", |world| world.leader().is_some());
+    let leader = world.leader().expect("just seen");
+    assert!(world.propose(leader));
+    world.cut.clear();
+    world.start(3);
+    world.steps_until(40, "it has caught up", |world| world.nodes[&3].applied == world.nodes[&leader].applied);
+    world.step();
+    world.step();
+    come_back_with(&mut world, copy, leader);
+}
+
+/// Node 3 is put back to that copy of its files, and gets the rest from a leader that goes on.
+fn come_back_with(world: &mut World, copy: BTreeMap<String, Vec<u8>>, leader: i32) {
     world.replace_disk(3);
     *world.nodes[&3].disk.0.borrow_mut() = Files { durable: copy.clone(), seen: copy, ..Files::default() };
     world.start(3);
-    world.steps_until(40, "it has everything", |world| world.nodes[&3].applied == world.nodes[&1].applied);
-    assert_eq!(world.leader(), Some(1));
+    world.steps_until(40, "it has everything", |world| world.nodes[&3].applied == world.nodes[&leader].applied);
+    assert_eq!(world.leader(), Some(leader));
 }
 
 #[test]
