@@ -4547,66 +4547,27 @@ fi
 
 # Names that there are now.
 _klog_live() {
-    _klog "$@"
-    local cur="${COMP_WORDS[COMP_CWORD]}" prev="${COMP_WORDS[COMP_CWORD-1]}" names="" taken="" verb="" at
-    local before="${COMP_LINE:0:COMP_POINT}" under=0
-    local -a words to=()
-    case "$cur" in -*) return ;; esac
-    # --group=NAME is three words there.
-    [ "$cur" = "=" ] && cur=""
-    [ "$prev" = "=" ] && prev="${COMP_WORDS[COMP_CWORD-2]}"
-    # The word under the cursor is not finished, so it is no verb yet.
-    read -ra words <<< "$before"
-    case "$before" in *[[:space:]]) ;; *) under=$((${#words[@]} - 1)) ;; esac
-    read -ra words <<< "$COMP_LINE"
-    for ((at = 1; at < ${#words[@]}; at++)); do
-        case "${words[at]}" in
-            -b | --brokers | -X | --property | --profile) to+=("${words[at]}" "${words[at + 1]}"); ((at++)) ;;
-            -b* | --brokers=* | -X* | --property=* | --profile=*) to+=("${words[at]}") ;;
-            -*) ;;
-            *) ((at == under)) || verb+="${words[at]} " ;;
-        esac
-    done
-    case "$prev" in
-        --topic | -t) names=topic ;;
-        --group | -g) names=group ;;
-    esac
-    if [ -n "$names" ]; then
-        COMPREPLY=()
-        compopt +o bashdefault +o default 2>/dev/null
-    else
-        case "$verb" in
-            "produce "*) names=topic taken="--acks --brokers --compression --delimiter --failed --format --header --key --key-delimiter --lines --partition --partitioner --profile --property --rate --report --timestamp --topic --txn --txn-every --whole -D -H -K -X -b -f -k -l -p -t -z" ;;
-            "consume "*) names=topic taken="--brokers --count --delimiter --format --grep --group --instance-id --isolation --key-delimiter --offset --order --partitions --profile --property --protocol --tail --timeout --topic --value -D -K -X -b -c -f -g -o -p -t" ;;
-            "topic create "*) names=topic taken="--assign --brokers --config --partitions --profile --property --replicas -X -b -c -p -r" ;;
-            "topic list "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic describe "*) names=topic taken="--brokers --health --profile --property -X -b" ;;
-            "topic delete "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic config get "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic config set "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic config unset "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic config append "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic config subtract "*) names=topic taken="--brokers --profile --property -X -b" ;;
-            "topic grow "*) names=topic taken="--assign --brokers --profile --property -X -b" ;;
-            "topic replicas "*) names=topic taken="--assign --brokers --on --partitions --profile --property --replicas --timeout -X -b -p -r" ;;
-            "topic trim "*) names=topic taken="--brokers --offset --partitions --profile --property -X -b -o -p" ;;
-            "topic offsets "*) names=topic taken="--brokers --epoch --isolation --offset --partitions --profile --property -X -b -o -p" ;;
-            "topic copy "*) names=topic taken="--brokers --config --partitions --profile --property --replicas --txn -X -b -c -p -r" ;;
-            "group list "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "group describe "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "group reset "*) names=group taken="--brokers --profile --property --to --topic -X -b -t" ;;
-            "group export "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "group delete "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "group forget "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "group kick "*) names=group taken="--brokers --profile --property -X -b" ;;
-            "txn producers "*) names=topic taken="--brokers --partitions --profile --property -X -b -p" ;;
-            "txn hanging "*) names=topic taken="--brokers --longer-than --partitions --profile --property -X -b -p" ;;
-            "cluster elect "*) names=topic taken="--brokers --profile --property -X -b" ;;
-        esac
-        # A value of another flag is no name.
-        case " $taken " in *" $prev "*) return 0 ;; esac
-    fi
-    [ -n "$names" ] && COMPREPLY+=($(compgen -W "$(klog "${to[@]}" "$names" list --names -q --no-headers 2>/dev/null)" -- "$cur"))
-    return 0
+    local program="${1##*/}" word piece name quoted
+    local -a before line verb=()
+    [[ $program == klog-* ]] && verb=("${program#klog-}")
+    # The x keeps a word that is not begun yet.
+    read -a before <<< "${COMP_LINE:0:COMP_POINT}x"
+    read -a line <<< "${COMP_LINE:0:COMP_POINT}x${COMP_LINE:COMP_POINT}"
+    word="${before[${#before[@]} - 1]%x}"
+    line[${#before[@]} - 1]="$word"
+    line=("${verb[@]}" "${line[@]:1}")
+    [[ $word == --*=* ]] && word="${word#*=}"
+    # Bash replaces only this end of the word.
+    IFS= read piece <<< "$2"
+    COMPREPLY=()
+    while IFS=$'\t' read -r name _; do
+        [[ $name == "$word"* ]] || continue
+        printf -v quoted %q "${name#"${word%"$piece"}"}"
+        COMPREPLY+=("$quoted")
+    done < <(klog --complete $((${#verb[@]} + ${#before[@]} - 2)) "${line[@]//[\'\"]/}" 2>/dev/null)
+    ((${#COMPREPLY[@]})) && return 0
+    local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
+    local COMP_CWORD=$((COMP_CWORD + ${#verb[@]}))
+    _klog klog "$2" "${COMP_WORDS[COMP_CWORD - 1]}"
 }
-complete -F _klog_live -o bashdefault -o default klog
+complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-cluster klog-top klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man

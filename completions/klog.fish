@@ -1158,45 +1158,16 @@ complete -c klog -n "__fish_klog_using_subcommand man" -s v -l verbose -d 'Expla
 complete -c klog -n "__fish_klog_using_subcommand man" -s h -l help -d 'Print help'
 
 # Names that there are now.
-complete -c klog -n "__fish_seen_subcommand_from produce" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from consume" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from create" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from list" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from describe" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from delete" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from config; and __fish_seen_subcommand_from get" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from config; and __fish_seen_subcommand_from set" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from config; and __fish_seen_subcommand_from unset" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from config; and __fish_seen_subcommand_from append" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from config; and __fish_seen_subcommand_from subtract" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from grow" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from replicas" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from trim" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from offsets" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from topic; and __fish_seen_subcommand_from copy" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from list" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from describe" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from reset" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from export" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from delete" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from forget" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from kick" -f -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from txn; and __fish_seen_subcommand_from producers" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from txn; and __fish_seen_subcommand_from hanging" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from cluster; and __fish_seen_subcommand_from elect" -f -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from produce" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from consume" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from consume" -s g -l group -x -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from group; and __fish_seen_subcommand_from reset" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from txn; and __fish_seen_subcommand_from abort" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from top" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from list" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from list" -s g -l group -x -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from add" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from add" -s g -l group -x -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from remove" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from acl; and __fish_seen_subcommand_from remove" -s g -l group -x -a "(klog group list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from mirror" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from bench; and __fish_seen_subcommand_from produce" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from bench; and __fish_seen_subcommand_from consume" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
-complete -c klog -n "__fish_seen_subcommand_from bench; and __fish_seen_subcommand_from latency" -s t -l topic -x -a "(klog topic list --names -q --no-headers 2>/dev/null)"
+function __klog_has_names
+    set -l before (commandline -opc)
+    set -l line (commandline -op)
+    set -l word (commandline -ct)
+    set -l behind (math (count $before) + 1 + (count (commandline -ot)))
+    set -g __klog_names (klog --complete (math (count $before) - 1) $before[2..] "$word" $line[$behind..] 2>/dev/null | string replace -r '\t.*' '')
+    set -q __klog_names[1]
+end
+complete -c klog -n __klog_has_names -f -a '$__klog_names'
+complete -c klog -n __klog_has_names -l group -l name -l profile -l topic -s g -s t -x -a '$__klog_names'
+for link in klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-cluster klog-top klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+    complete -c $link -w (string replace - ' ' $link)
+end

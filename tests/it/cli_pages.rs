@@ -6,6 +6,10 @@ use std::path::{Path, PathBuf};
 
 use assert_cmd::Command;
 
+use crate::cli_records::ok;
+use crate::support::{LONG, Node, until};
+use crate::terminal::Terminal;
+
 fn klog(arguments: &[&str]) -> Vec<u8> {
     Command::new(env!("CARGO_BIN_EXE_klog")).args(arguments).assert().success().get_output().stdout.clone()
 }
@@ -65,113 +69,80 @@ fn man_pages_render_without_warnings() {
     }
 }
 
-/// Runs a script in a shell that finds this klog and a node with a topic and a group.
-fn in_shell(shell: &[&str], script: &str) -> String {
-    let node = crate::support::Node::start();
-    crate::cli_records::ok(&node, &["topic", "create", "orders", "invoices"], b"");
-    crate::cli_records::ok(&node, &["group", "reset", "billing", "--to", "0", "-t", "orders", "-y"], b"");
-    let klog = Path::new(env!("CARGO_BIN_EXE_klog")).parent().unwrap();
-    let path = format!("{}:{}", klog.display(), std::env::var("PATH").unwrap_or_default());
-    let mut command = Command::new("timeout");
-    command.args(["120"]).args(shell).arg(script).env("PATH", path).env("KLOG_BROKERS", node.address());
-    let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout).into_owned(), String::from_utf8_lossy(&output.stderr).into_owned());
-    assert!(output.status.success(), "{stdout}{stderr}");
-    stdout
+/// What is typed before the tab key, and the last word that klog gets then.
+const COMPLETED: [(&str, &str); 18] = [
+    ("klog prod", "produce"),
+    ("klog produce --partitione", "--partitioner"),
+    ("klog consume --isolation un", "uncommitted"),
+    ("klog consume ord", "orders"),
+    ("klog topic describe orders inv", "invoices"),
+    ("klog group describe bil", "billing"),
+    ("klog consume orders -g bil", "billing"),
+    ("klog consume --group=bil", "--group=billing"),
+    ("klog group reset billing -t ord", "orders"),
+    ("klog group describe my", "my group"),
+    ("klog group describe app:", "app:v1"),
+    ("klog group describe x", "x$(echo${IFS}run)"),
+    ("klog -b $THERE topic delete ", "elsewhere"),
+    ("klog topic delete --profile there ", "elsewhere"),
+    ("klog --profile there consume --topic=", "--topic=elsewhere"),
+    ("klog --profile th", "there"),
+    ("klog-consume ord", "orders"),
+    ("klog-topic descr", "describe"),
+];
+
+/// Types each line into a shell on a terminal. There `klog` is a script that shows its last word, unless it is asked for names.
+fn check_completion(shell: &[&str], setup: &str) {
+    if !has(shell[0]) {
+        return;
+    }
+    let (here, there, home) = (Node::start(), Node::start(), tempfile::tempdir().unwrap());
+    ok(&here, &["topic", "create", "orders", "invoices"], b"");
+    ok(&there, &["topic", "create", "elsewhere"], b"");
+    for group in ["billing", "my group", "app:v1", "x$(echo${IFS}run)"] {
+        ok(&here, &["group", "reset", group, "--to", "0", "-t", "orders", "-y"], b"");
+    }
+    let config = home.path().join("config");
+    for words in [&["set", "there", "-b", there.address()][..], &["set", "here", "-b", here.address()], &["use", "here"]] {
+        Command::new(env!("CARGO_BIN_EXE_klog")).env("XDG_CONFIG_HOME", &config).arg("profile").args(words).assert().success();
+    }
+    let shim = "#!/bin/sh\n[ \"$1\" = --complete ] && exec \"$REAL\" \"$@\"\nfor last; do :; done\necho \"got $LINE <$last>\"\n";
+    fs::write(home.path().join("shim"), shim).unwrap();
+    // Written by another process: a file that was open here while some test started a program could not be run.
+    let install = "for name in klog klog-consume klog-topic; do install shim $name; done";
+    Command::new("sh").args(["-c", install]).current_dir(home.path()).assert().success();
+    let mut command = std::process::Command::new("setsid");
+    command
+        .arg("--ctty")
+        .args(shell)
+        .current_dir(home.path())
+        .envs(["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"].map(|name| (name, &config)));
+    command.env("PATH", format!("{}:{}", home.path().display(), std::env::var("PATH").unwrap())).env_remove("KLOG_BROKERS");
+    command.env("REAL", env!("CARGO_BIN_EXE_klog")).env("SCRIPTS", Path::new(env!("CARGO_MANIFEST_DIR")).join("completions"));
+    let mut terminal = Terminal::start(command);
+    terminal.press(&format!("{setup}\n"));
+    for (number, (typed, word)) in COMPLETED.into_iter().enumerate() {
+        terminal.press(&format!("export LINE={number}; echo ready $LINE.\n"));
+        terminal.showed(&format!("ready {number}."));
+        terminal.press(&format!("{}\t\n", typed.replace("$THERE", there.address())));
+        let got = until(typed, LONG, || Some(terminal.letters().split_once(&format!("got {number} <"))?.1.split_once('>')?.0.to_owned()));
+        assert_eq!(got, word, "{typed}");
+    }
 }
 
 #[test]
 fn bash_completes_verbs_flags_and_names() {
-    if !has("bash") {
-        return;
-    }
-    let script = r#"
-        source completions/klog.bash
-        try() { COMP_WORDS=("$@"); COMP_LINE="$*"; COMP_POINT=${#COMP_LINE}; COMP_CWORD=$(($# - 1)); COMPREPLY=(); _klog_live klog "${@: -1}" "${@: -2:1}"; echo "$*:" $(printf '%s\n' "${COMPREPLY[@]}" | sort -u); }
-        try klog prod
-        try klog produce --partitione
-        try klog consume ord
-        try klog topic describe inv
-        try klog group describe bil
-        try klog consume orders -g bil
-        try klog consume -g ''
-        try klog consume --isolation ''
-        try klog consume
-        try klog consume '' | grep -o 'invoices.*'
-        try klog consume --group = bil
-        try klog consume --group =
-        here=$KLOG_BROKERS; export KLOG_BROKERS=127.0.0.1:1
-        try klog consume ord
-        COMP_WORDS=(klog -b "${here%:*}" : "${here#*:}" consume ord); COMP_LINE="klog -b $here consume ord"; COMP_CWORD=6; COMP_POINT=${#COMP_LINE}
-        COMPREPLY=(); _klog_live klog ord consume; echo "-b:" "${COMPREPLY[@]}"
-    "#;
-    let shown = in_shell(&["bash", "-c"], script);
-    for line in [
-        "klog prod: produce",
-        "klog produce --partitione: --partitioner",
-        "klog consume ord: orders",
-        "klog topic describe inv: invoices",
-        "klog group describe bil: billing",
-        "klog consume orders -g bil: billing",
-        "klog consume -g : billing",
-        "klog consume --isolation : committed uncommitted",
-        "klog consume: consume",
-        "invoices orders",
-        "klog consume --group = bil: billing",
-        "klog consume --group =: billing",
-        "klog consume ord:",
-        "-b: orders",
-    ] {
-        assert!(shown.lines().any(|shown| shown == line), "{line}: {shown}");
-    }
+    check_completion(&["bash", "--norc", "-i"], "source $SCRIPTS/klog.bash");
 }
 
 #[test]
 fn fish_completes_verbs_flags_and_names() {
-    if !has("fish") {
-        return;
-    }
-    let script = r#"
-        source completions/klog.fish
-        for line in "klog prod" "klog produce --partitione" "klog consume ord" "klog topic describe inv" "klog group describe bil" "klog consume orders -g bil"
-            echo "$line:" (complete -C "$line" | cut -f1 | sort -u)
-        end
-    "#;
-    let shown = in_shell(&["fish", "--no-config", "-c"], script);
-    for line in [
-        "klog prod: produce",
-        "klog produce --partitione: --partitioner",
-        "klog consume ord: orders",
-        "klog topic describe inv: invoices",
-        "klog group describe bil: billing",
-        "klog consume orders -g bil: billing",
-    ] {
-        assert!(shown.lines().any(|shown| shown == line), "{line}: {shown}");
-    }
+    check_completion(&["fish", "--no-config", "-i"], "source $SCRIPTS/klog.fish");
 }
 
 #[test]
 fn zsh_completes_verbs_flags_and_names() {
-    if !has("zsh") {
-        return;
-    }
-    // Completion needs a line editor, so an interactive zsh runs in a terminal of its own; a read ends when the completed word shows.
-    let script = r#"
-        zmodload zsh/zpty
-        zpty shell zsh -f -i
-        zpty -w shell 'PS1=; fpath=($PWD/completions $fpath); autoload -U compinit; compinit -u -D; bindkey "^I" complete-word; print -r -- rea""dy'
-        zpty -r shell out '*ready*' || exit 1
-        try() { zpty -w -n shell "$1"$'\t'; zpty -r shell out "*$2*" || exit 1; print -r -- "$1: $2"; zpty -w -n shell $'\C-u'; }
-        try 'klog prod' 'produce'
-        try 'klog produce --partitione' 'partitioner'
-        try 'klog consume ord' 'orders'
-        try 'klog topic describe inv' 'invoices'
-        try 'klog group describe bil' 'billing'
-        try 'klog consume -g bil' 'billing'
-        zpty -d shell
-    "#;
-    let shown = in_shell(&["zsh", "-f", "-c"], script);
-    assert_eq!(shown.lines().count(), 6, "{shown}");
+    check_completion(&["zsh", "-f", "-i"], "fpath=($SCRIPTS $fpath); autoload -U compinit; compinit -u -D");
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod access;
 mod bench;
 mod cluster;
+pub mod completion;
 mod config;
 mod consume;
 mod group;
@@ -59,7 +60,7 @@ const COMMON: &[Flag] = &[
         "Set a client property by Kafka's name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]",
     )
     .short('X'),
-    one("profile", "NAME", "Use the brokers and properties of this profile"),
+    one("profile", "NAME", "Use the brokers and properties of this profile").live(Live::Profiles),
     switch("json", "Write one JSON object (a stream: one a line), errors included"),
     switch("no-headers", "Leave out the header line of tables"),
     switch("quiet", "Write nothing but data and errors").short('q'),
@@ -142,6 +143,10 @@ pub enum Live {
     Topics,
     /// Groups of the brokers in reach.
     Groups,
+    /// Profiles.
+    Profiles,
+    /// Local clusters.
+    Clusters,
 }
 
 /// A flag without a value.
@@ -219,9 +224,17 @@ impl Flag {
         self
     }
 
+    fn is_plain(&self) -> bool {
+        matches!(self.takes, Takes::Plain(_) | Takes::Plains(_) | Takes::Rest(_))
+    }
+
+    fn wants_next_word(&self) -> bool {
+        matches!(self.takes, Takes::One(_) | Takes::Many(_) | Takes::Several(_))
+    }
+
     fn arg(&self) -> Arg {
         let mut arg = Arg::new(self.long).help(self.help).required(self.required);
-        if !matches!(self.takes, Takes::Plain(_) | Takes::Plains(_) | Takes::Rest(_)) {
+        if !self.is_plain() {
             arg = arg.long(self.long);
             if let Some(letter) = self.short {
                 arg = arg.short(letter);
@@ -303,6 +316,9 @@ pub fn is_verb(name: &str) -> bool {
 
 /// Parses the command line and runs its verb.
 pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
+    if words.get(1).is_some_and(|word| word == "--complete") {
+        return completion::listing(&words[2..]).map_or(Ok(()), run);
+    }
     // A failure to parse has to be an object too, so this is looked for before parsing.
     if words.iter().take_while(|word| *word != "--").any(|word| word == "--json") {
         output::use_json();

@@ -78,7 +78,8 @@ pub const VERB: Verb = Verb {
                 one("rounds", "N", "How many leaders are killed [default: 5]"),
                 one("rate", "N", "Records a second [default: 500]"),
                 SIZE,
-                one("name", "NAME", "Kill nodes of this local cluster [default: that of klog cluster run, else a throw-away one]"),
+                one("name", "NAME", "Kill nodes of this local cluster [default: that of klog cluster run, else a throw-away one]")
+                    .live(Live::Clusters),
             ],
             verbs: &[],
             run: Some(bench::failover::run),

@@ -3,8 +3,8 @@
 use super::{Flag, Live, Verb, many, one, plain, plains, rest, switch};
 use crate::cmd::cluster;
 
-const NAME: Flag = one("name", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]");
-const CLUSTER: Flag = plain("cluster", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]");
+const NAME: Flag = one("name", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]").live(Live::Clusters);
+const CLUSTER: Flag = plain("cluster", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]").live(Live::Clusters);
 const NODES: Flag = plains("node", "N", "Nodes by their numbers");
 const SET: Flag = many("set", "KEY=VALUE", "Set a broker key by Kafka's name, on every node");
 const YES: Flag = switch("yes", "Do not ask").short('y');

@@ -1,6 +1,6 @@
 //! The flags of `klog config` and `klog profile`.
 
-use super::{Flag, Verb, one, plain, plains, switch};
+use super::{Flag, Live, Verb, one, plain, plains, switch};
 use crate::cmd::{config, profile};
 
 const BROKER: Flag = one("broker", "ID", "Of this broker alone");
@@ -57,7 +57,7 @@ pub const CONFIG: Verb = Verb {
     run: None,
 };
 
-const PROFILE_NAME: Flag = plain("name", "NAME", "The profile");
+const PROFILE_NAME: Flag = plain("name", "NAME", "The profile").live(Live::Profiles);
 
 pub const PROFILE: Verb = Verb {
     name: "profile",

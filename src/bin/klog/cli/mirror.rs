@@ -1,6 +1,6 @@
 //! The flags of `klog mirror`.
 
-use super::{Live, Verb, many, one, plain, switch};
+use super::{Verb, many, one, plain, switch};
 use crate::cmd;
 
 pub const VERB: Verb = Verb {
@@ -25,7 +25,7 @@ pub const VERB: Verb = Verb {
     flags: &[
         plain("from", "FROM", "Brokers of the source: host:port,…, or a profile").required(),
         plain("to", "TO", "Brokers of the target, or a profile").required(),
-        many("topic", "TOPIC", "Only this topic [default: all but the brokers' own]").short('t').live(Live::Topics),
+        many("topic", "TOPIC", "Only this topic [default: all but the brokers' own]").short('t').named(),
         switch("regex", "Topics are regular expressions, each matching a whole name").short('r'),
         many("groups", "REGEX", "Also what these groups committed"),
         one(

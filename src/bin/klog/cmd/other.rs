@@ -18,7 +18,7 @@ use crate::output::{self, Talk};
 /// Writes a completion script to stdout.
 pub fn completions(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let shell: Shell = text(matches, "shell").unwrap_or_default().parse().map_err(Failure::usage)?;
-    let script = pages::completions(shell);
+    let script = cli::completion::script(shell);
     match talk.json {
         true => Ok(talk.object(&json!({ "shell": shell.to_string(), "script": script }))?),
         false => Ok(io::stdout().write_all(script.as_bytes())?),
