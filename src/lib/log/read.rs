@@ -1,5 +1,6 @@
 //! Reading: which bytes of which file hold an offset or a time. Moves no data but headers, and the one batch that a time lies in.
 
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -204,44 +205,35 @@ impl Log {
 
     /// The first record with the largest timestamp of the log; `None` where no record has one, or where it lies at `upper` or behind.
     pub fn offset_of_max_time(&self, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
-        let Some((first, others)) = self.segments[self.segment_of(self.start)..].split_first() else { return Ok(None) };
-        let others = self.youngest_segment(others)?;
-        let mut found = None;
-        if let Some(youngest) = first.youngest(&self.folder)?
-            && others.is_none_or(|(timestamp, _)| timestamp <= youngest.timestamp)
-        {
-            found = self.first_of_time(first, youngest.timestamp, source)?;
+        let mut claims = Vec::new();
+        for segment in &self.segments[self.segment_of(self.start)..] {
+            claims.extend(segment.youngest(&self.folder)?.map(|youngest| (youngest.timestamp, segment)));
+        }
+        claims.sort_by_key(|(timestamp, _)| Reverse(*timestamp));
+        let rank = |found: &TimedOffset| (found.timestamp, Reverse(found.offset));
+        let mut best = None;
+        for (timestamp, segment) in claims {
+            if Some((timestamp, Reverse(segment.base))) <= best.as_ref().map(rank) {
+                break;
+            }
+            let mut found = self.first_of_time(segment, timestamp, source)?;
             if found.is_none() {
-                // That one was deleted, with all before the log's start.
-                found = self.youngest_left(first, source)?.map_or(Ok(None), |timestamp| self.first_of_time(first, timestamp, source))?;
+                // That one was deleted: with all before the log's start, or by compaction.
+                found = self.youngest_left(segment, source)?.map_or(Ok(None), |left| self.first_of_time(segment, left, source))?;
             }
+            best = best.into_iter().chain(found).max_by_key(rank);
         }
-        if let Some((timestamp, segment)) = others
-            && found.is_none_or(|found| found.timestamp < timestamp)
-        {
-            found = self.first_of_time(segment, timestamp, source)?;
-        }
-        Ok(found.filter(|found| found.offset < upper))
+        Ok(best.filter(|found| found.offset < upper))
     }
 
-    /// The first of these segments that has the largest timestamp, and that.
-    fn youngest_segment<'a>(&self, segments: &'a [Segment]) -> Result<Option<(i64, &'a Segment)>, ReadError> {
-        let mut best: Option<(i64, &Segment)> = None;
-        for segment in segments {
-            if let Some(youngest) = segment.youngest(&self.folder)?
-                && best.is_none_or(|(timestamp, _)| timestamp < youngest.timestamp)
-            {
-                best = Some((youngest.timestamp, segment));
-            }
-        }
-        Ok(best)
-    }
-
-    /// The largest timestamp of what the log's start has left of a segment.
+    /// The largest timestamp of the records that are left of a segment.
     fn youngest_left(&self, segment: &Segment, source: ReadFrom) -> Result<Option<i64>, ReadError> {
         let mut most = None;
         for place in segment.places(segment.position_before(self.start, &self.folder)?, &self.folder)?.read_from(source) {
             let place = place?;
+            if place.header.records_count == 0 {
+                continue;
+            }
             if self.start.get() <= place.header.base_offset {
                 most = most.max(Some(place.header.max_timestamp));
             } else if self.start.get() <= place.header.last_offset() {

@@ -290,3 +290,25 @@ fn a_time_leads_to_no_record_that_compaction_took() {
     compact(&mut log, |_| ());
     assert_eq!(log.offset_for_time(NOW, log.end(), ReadFrom::Disk).expect("looks").map(|found| found.offset), Some(offset(2)));
 }
+
+/// The last batch of a producer stays without its records, and still tells their time.
+#[test]
+fn the_youngest_record_is_none_that_compaction_took() {
+    for is_in_first_segment in [true, false] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = small(folder.path(), "compact");
+        put(&mut log, 1, &[0; 1200], NOW.0 - 9);
+        if !is_in_first_segment {
+            log.roll(NOW).expect("rolls");
+            put(&mut log, 2, &[0; 1200], NOW.0 - 9);
+        }
+        let batch = stamped(&[b"a"], NOW.0, ProducerStamp { id: 7, epoch: 0, base_sequence: 0 }, Attributes::default());
+        log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
+        let youngest = log.end();
+        log.append_as_leader(&stamped(&[b"b"], NOW.0 - 1, ProducerStamp::NONE, Attributes::default()), epoch(0), NOW).expect("appends");
+        log.roll(NOW).expect("rolls");
+        put(&mut log, 3, b"", NOW.0 - 5);
+        compact(&mut log, |_| ());
+        assert_eq!(log.offset_of_max_time(log.end(), ReadFrom::Disk).expect("looks").map(|found| found.offset), Some(youngest));
+    }
+}
