@@ -4,6 +4,7 @@ use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 
+use crate::between::Watched;
 use crate::cli_records::{check, lines, ok};
 use crate::cluster_local::Place;
 use crate::support::Node;
@@ -29,6 +30,32 @@ fn nothing_is_destroyed_but_by_a_yes() {
 }
 
 #[test]
+fn what_was_typed_before_a_question_does_not_answer_it() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "orders"], b"");
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("read go; exec {} -b {} topic delete orders", env!("CARGO_BIN_EXE_klog"), node.address())]);
+    let mut asking = Terminal::start(command);
+    asking.press("go\ny\n");
+    asking.shows("[y/N]");
+    asking.press("n\n");
+    assert_eq!(asking.ended(), Some(1));
+}
+
+#[test]
+fn a_group_that_is_watched_tells_why_it_is_not_shown() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    ok(&watched.node, &["consume", "t", "-g", "g", "-c", "1"], b"");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", &watched.address, "-Xdefault.api.timeout.ms=2000", "group", "describe", "g", "--watch"]);
+    let watching = Terminal::start(command);
+    watching.showed("COMMITTED");
+    watched.set_cut(true);
+    watching.showed("klog: ");
+}
+
+#[test]
 fn a_password_is_not_shown() {
     let node = Node::start();
     let mut asking = klog(&node, "user create alice --mechanism SCRAM-SHA-256");
@@ -45,7 +72,7 @@ fn a_password_is_not_shown() {
 #[test]
 fn a_question_for_a_password_that_is_broken_off_leaves_the_terminal_as_it_was() {
     let node = Node::start();
-    for typed in ["\x03", "secr\x03"] {
+    for typed in ["\x03", "secr\x03", "secr\x1aet\n"] {
         let mut asking = klog(&node, "user create alice");
         asking.shows("New password of alice:");
         asking.press(typed);

@@ -90,18 +90,20 @@ impl std::error::Error for Silent {}
 
 /// Says what went wrong, if anything, and gives the exit code.
 pub fn finish(outcome: anyhow::Result<()>) -> ExitCode {
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
-        Err(error) => match error.downcast_ref::<Silent>() {
-            Some(Silent(status)) => ExitCode::from(*status),
-            None => {
-                let failure = explain(&error);
-                output::failure(&failure);
-                ExitCode::from(failure.status)
-            }
-        },
+    outcome.map_or_else(|error| tell(&error), |()| ExitCode::SUCCESS)
+}
+
+/// Says what went wrong, unless that was said or nobody reads it, and gives the exit code that stands for it.
+pub fn tell(error: &anyhow::Error) -> ExitCode {
+    if is_broken_pipe(error) {
+        return ExitCode::SUCCESS;
     }
+    if let Some(Silent(status)) = error.downcast_ref::<Silent>() {
+        return ExitCode::from(*status);
+    }
+    let failure = explain(error);
+    output::failure(&failure);
+    ExitCode::from(failure.status)
 }
 
 /// Whether the reader of our output went away.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use nix::sys::termios::{FlushArg, tcflush};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
@@ -195,6 +196,8 @@ impl Talk {
                 .hint("-y answers yes, --dry-run only shows what would happen"));
         }
         let _ = io::stdout().flush();
+        // What was typed or pasted before the question stood there is no answer to it.
+        let _ = tcflush(io::stdin(), FlushArg::TCIFLUSH);
         let _ = write!(io::stderr(), "{} [y/N] ", harmless(question));
         let _ = io::stderr().flush();
         let mut answer = String::new();

@@ -198,7 +198,12 @@ fn ask(question: &str) -> Result<String, Failure> {
         return Err(Failure::interrupted("nothing was done"));
     }
     let line = line.and_then(|line| String::from_utf8(line).map_err(io::Error::other)).map_err(unread)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    let password = line.trim_end_matches(['\r', '\n']);
+    if password.contains(|letter: char| letter.is_control() && letter != '\t') {
+        return Err(Failure::failed("password", "a key like ^Z or an arrow would be part of the password; nothing was done")
+            .hint("type it again; a password with such characters can be piped in"));
+    }
+    Ok(password.to_owned())
 }
 
 /// One read gives one line, whatever ends it.

@@ -10,6 +10,7 @@ use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
 use super::{Described, Lags, described, find};
+use crate::exit;
 use crate::output::{Talk, is_abandoned};
 use crate::report::{Report, or_dash};
 use crate::session::Session;
@@ -28,7 +29,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             io::stdout().write_all(b"\x1b[H\x1b[2J")?;
         }
         // A group that cannot be described now may be there the next time.
-        let _ = show(&session, matches, talk);
+        if let Err(error) = show(&session, matches, talk) {
+            exit::tell(&error);
+        }
         if is_abandoned(&io::stdout()) {
             return Ok(());
         }

@@ -48,8 +48,8 @@ pub fn meaning(event: &Event) -> Option<Act> {
         return None;
     }
     // In raw mode ^C is a key as any other.
-    if key.modifiers.contains(KeyModifiers::CONTROL) {
-        return (key.code == KeyCode::Char('c')).then_some(Act::Leave);
+    if key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT) {
+        return (key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c')).then_some(Act::Leave);
     }
     Some(match key.code {
         KeyCode::Char('q') => Act::Leave,
@@ -146,6 +146,7 @@ mod tests {
         assert_eq!(key(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(Act::Leave));
         // Nobody who wants to end a line kills a node.
         assert_eq!(key(KeyCode::Char('k'), KeyModifiers::CONTROL), None);
+        assert_eq!(key(KeyCode::Char('k'), KeyModifiers::ALT), None);
         assert_eq!(plain('c'), None);
         assert_eq!(key(KeyCode::Down, KeyModifiers::NONE), Some(Act::Down));
         assert_eq!(plain('3'), Some(Act::Choose(3)));

@@ -3,6 +3,8 @@
 
 use std::io;
 
+use ratatui::crossterm::ExecutableCommand;
+use ratatui::crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
@@ -30,7 +32,10 @@ pub struct Hand {
 impl Screen {
     /// Takes it over.
     pub fn open() -> io::Result<Screen> {
-        Ok(Screen { terminal: ratatui::try_init()? })
+        let screen = Screen { terminal: ratatui::try_init()? };
+        // Or the letters of what is pasted by mistake were keys, and killed nodes.
+        io::stdout().execute(EnableBracketedPaste)?;
+        Ok(screen)
     }
 
     /// Shows a picture; only cells that changed are written.
@@ -42,6 +47,7 @@ impl Screen {
 impl Drop for Screen {
     fn drop(&mut self) {
         // One that is gone needs nothing back.
+        let _ = io::stdout().execute(DisableBracketedPaste);
         let _ = ratatui::try_restore();
     }
 }
@@ -65,8 +71,9 @@ fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
     let late = |lag: Option<i64>| if lag.is_some_and(|lag| 0 < lag) { Style::new().fg(Color::Yellow) } else { Style::new() };
     let each = picture.groups.iter().map(|group| (group.cells(), late(group.look.lag)));
     table(frame, below, GROUP_HEADERS, each.collect());
-    let said = if hand.message.is_empty() { picture.problems.join("; ") } else { hand.message.clone() };
-    frame.render_widget(Paragraph::new(said), message);
+    let said: Vec<&str> =
+        [&hand.message].into_iter().chain(&picture.problems).map(String::as_str).filter(|said| !said.is_empty()).collect();
+    frame.render_widget(Paragraph::new(said.join("; ")), message);
     let known = if hand.acts { "↑ ↓ node  k kill  p pause  r resume  i isolate  h heal  x stop  s start  q quit" } else { "q quit" };
     frame.render_widget(Line::from(known).style(Modifier::DIM), keys);
 }
@@ -130,6 +137,14 @@ mod tests {
         assert!(shown[15].ends_with("q quit"));
     }
 
+    #[test]
+    fn what_was_done_hides_no_problem() {
+        let hand = Hand { message: "node 2 was killed".to_owned(), ..Hand::default() };
+        let mut picture = Picture::default();
+        picture.problems.push("no broker answers".to_owned());
+        assert_eq!(lines(&picture, &hand, 100, 16)[14], "node 2 was killed; no broker answers");
+    }
+
     /// This test runs itself on a terminal of its own, where it panics while the screen is taken.
     #[test]
     fn a_panic_gives_the_terminal_back_and_is_read_there() {
@@ -161,6 +176,7 @@ mod tests {
         drop(pty.slave);
         let said = reader.join().unwrap();
         let (taken, given_back) = (said.find("\x1b[?1049h").unwrap(), said.find("\x1b[?1049l").unwrap());
+        assert!(said.find("\x1b[?2004h").unwrap() < said.find("\x1b[?2004l").unwrap(), "what is pasted is marked meanwhile: {said:?}");
         assert!(taken < given_back && given_back < said.find("on purpose").unwrap(), "{said:?}");
     }
 
