@@ -10,7 +10,7 @@ use klog::client::peer::Secret;
 
 use crate::cli_records::{lines, ok};
 use crate::support::{LONG, Node, until};
-use crate::trio::id;
+use crate::trio::{Nodes, id};
 
 /// Status and body of an answer.
 pub fn get(address: &str, path: &str) -> (u16, String) {
@@ -104,6 +104,21 @@ async fn a_node_that_waits_for_its_cluster_is_alive_and_not_ready() {
     });
     asked.await.unwrap();
     joining.abort();
+}
+
+/// Or sums over all nodes would count a partition twice.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_cut_off_leads_nothing() {
+    let mut nodes = Nodes::prepare(3, &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"], "127.0.0.1");
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.begin(1..=3).await;
+    let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    klog.args(["-b", &nodes.server(1).address().to_string(), "topic", "create", "t", "--assign", "1"]).assert().success();
+    let address = nodes.server(1).http_address().unwrap().to_string();
+    let leads = |count: u32| get(&address, "/metrics").1.contains(&format!("leadercount {count}\n")).then_some(());
+    until("it leads", LONG, || leads(1));
+    nodes.isolate(1);
+    until("it leads nothing", LONG, || leads(0));
 }
 
 #[test]

@@ -31,6 +31,8 @@ pub struct Nodes {
     ports: BTreeMap<i32, [Port; 2]>,
     folder: TempDir,
     settings: Settings,
+    /// Where each serves `/metrics`.
+    pub http: Option<String>,
 }
 
 /// A port that nobody else gets until this is dropped, also while nobody listens there.
@@ -76,6 +78,7 @@ impl Nodes {
             ports: BTreeMap::new(),
             folder: tempfile::tempdir().unwrap(),
             settings: Settings::new(),
+            http: None,
         };
         for setting in settings {
             config::set(&mut nodes.settings, setting).unwrap();
@@ -110,6 +113,7 @@ impl Nodes {
             listen,
             data: self.folder.path().join(format!("node-{number}")),
             settings,
+            http: self.http.clone(),
             cluster: Some(ClusterConfig { internal_listen, voters: self.voters.clone(), secret: Secret::new("s").unwrap() }),
             ..ServerConfig::default()
         }
