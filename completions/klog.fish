@@ -1160,10 +1160,8 @@ complete -c klog -n "__fish_klog_using_subcommand man" -s h -l help -d 'Print he
 # Names that there are now.
 function __klog_has_names
     set -l before (commandline -opc)
-    set -l line (commandline -op)
     set -l word (commandline -ct)
-    set -l behind (math (count $before) + 1 + (count (commandline -ot)))
-    set -g __klog_names (klog --complete (math (count $before) - 1) $before[2..] "$word" $line[$behind..] 2>/dev/null | string replace -r '\t.*' '')
+    set -g __klog_names (klog --complete (math (count $before) - 1) $before[2..] "$word" 2>/dev/null | string replace -r '\t.*' '')
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'

@@ -70,7 +70,7 @@ fn man_pages_render_without_warnings() {
 }
 
 /// What is typed before the tab key, and the last word that klog gets then.
-const COMPLETED: [(&str, &str); 18] = [
+const COMPLETED: [(&str, &str); 20] = [
     ("klog prod", "produce"),
     ("klog produce --partitione", "--partitioner"),
     ("klog consume --isolation un", "uncommitted"),
@@ -83,6 +83,8 @@ const COMPLETED: [(&str, &str); 18] = [
     ("klog group describe my", "my group"),
     ("klog group describe app:", "app:v1"),
     ("klog group describe x", "x$(echo${IFS}run)"),
+    ("klog group describe \"my g", "my group"),
+    ("klog consume 'ord", "orders"),
     ("klog -b $THERE topic delete ", "elsewhere"),
     ("klog topic delete --profile there ", "elsewhere"),
     ("klog --profile there consume --topic=", "--topic=elsewhere"),
@@ -92,14 +94,14 @@ const COMPLETED: [(&str, &str); 18] = [
 ];
 
 /// Types each line into a shell on a terminal. There `klog` is a script that shows its last word, unless it is asked for names.
-fn check_completion(shell: &[&str], setup: &str) {
+fn check_completion(shell: &[&str], setup: &str, more: &[(&str, &str)]) {
     if !has(shell[0]) {
         return;
     }
     let (here, there, home) = (Node::start(), Node::start(), tempfile::tempdir().unwrap());
     ok(&here, &["topic", "create", "orders", "invoices"], b"");
     ok(&there, &["topic", "create", "elsewhere"], b"");
-    for group in ["billing", "my group", "app:v1", "x$(echo${IFS}run)"] {
+    for group in ["billing", "my group", "app:v1", "x$(echo${IFS}run)", "z$(echo run)\u{378}", "zone"] {
         ok(&here, &["group", "reset", group, "--to", "0", "-t", "orders", "-y"], b"");
     }
     let config = home.path().join("config");
@@ -121,28 +123,32 @@ fn check_completion(shell: &[&str], setup: &str) {
     command.env("REAL", env!("CARGO_BIN_EXE_klog")).env("SCRIPTS", Path::new(env!("CARGO_MANIFEST_DIR")).join("completions"));
     let mut terminal = Terminal::start(command);
     terminal.press(&format!("{setup}\n"));
-    for (number, (typed, word)) in COMPLETED.into_iter().enumerate() {
+    for (number, (typed, word)) in COMPLETED.iter().chain(more).enumerate() {
         terminal.press(&format!("export LINE={number}; echo ready $LINE.\n"));
         terminal.showed(&format!("ready {number}."));
         terminal.press(&format!("{}\t\n", typed.replace("$THERE", there.address())));
         let got = until(typed, LONG, || Some(terminal.letters().split_once(&format!("got {number} <"))?.1.split_once('>')?.0.to_owned()));
-        assert_eq!(got, word, "{typed}");
+        assert_eq!(got, *word, "{typed}");
     }
 }
 
 #[test]
 fn bash_completes_verbs_flags_and_names() {
-    check_completion(&["bash", "--norc", "-i"], "source $SCRIPTS/klog.bash");
+    check_completion(
+        &["bash", "--norc", "-i"],
+        "source $SCRIPTS/klog.bash",
+        &[("klog group describe \"z", "zone"), ("klog consume orders -g shi", "shi")],
+    );
 }
 
 #[test]
 fn fish_completes_verbs_flags_and_names() {
-    check_completion(&["fish", "--no-config", "-i"], "source $SCRIPTS/klog.fish");
+    check_completion(&["fish", "--no-config", "-i"], "source $SCRIPTS/klog.fish", &[]);
 }
 
 #[test]
 fn zsh_completes_verbs_flags_and_names() {
-    check_completion(&["zsh", "-f", "-i"], "fpath=($SCRIPTS $fpath); autoload -U compinit; compinit -u -D");
+    check_completion(&["zsh", "-f", "-i"], "fpath=($SCRIPTS $fpath); autoload -U compinit; compinit -u -D", &[]);
 }
 
 #[test]

@@ -93,6 +93,10 @@ pub fn listing(asked: &[OsString]) -> Option<Vec<OsString>> {
             Some(_) | None => {}
         }
     }
+    // Only the shell knows what that stands for.
+    if to_whom.iter().any(|flag| flag.contains(['$', '`'])) {
+        return None;
+    }
     let words = ["klog"].iter().chain(lister(wanted)?).chain(&["-q", "--no-headers"]);
     Some(words.map(OsString::from).chain(to_whom.into_iter().map(OsString::from)).collect())
 }
@@ -120,25 +124,35 @@ fn plain(flags: &'static [Flag], number: usize) -> Option<&'static Flag> {
 const BASH: &str = r#"
 # Names that there are now.
 _klog_live() {
-    local program="${1##*/}" word piece name quoted
+    local program="${1##*/}" head="${COMP_LINE:0:COMP_POINT}" quote="" word piece names="" name
     local -a before line verb=()
     [[ $program == klog-* ]] && verb=("${program#klog-}")
-    # The x keeps a word that is not begun yet.
-    read -a before <<< "${COMP_LINE:0:COMP_POINT}x"
-    read -a line <<< "${COMP_LINE:0:COMP_POINT}x${COMP_LINE:COMP_POINT}"
-    word="${before[${#before[@]} - 1]%x}"
+    # Bash replaces only $2: what follows an open quote, else the end of the word.
+    head="${head%"$2"}"
+    [[ $head == *[\'\"] ]] && quote="${head: -1}"
+    IFS= read piece <<< "$2"
+    # The x stands for that, which may be nothing yet.
+    read -a before <<< "${head%"$quote"}x"
+    read -a line <<< "${head%"$quote"}x${COMP_LINE:COMP_POINT}"
+    word="${before[${#before[@]} - 1]%x}$piece"
     line[${#before[@]} - 1]="$word"
     line=("${verb[@]}" "${line[@]:1}")
     [[ $word == --*=* ]] && word="${word#*=}"
-    # Bash replaces only this end of the word.
-    IFS= read piece <<< "$2"
-    COMPREPLY=()
-    while IFS=$'\t' read -r name _; do
-        [[ $name == "$word"* ]] || continue
-        printf -v quoted %q "${name#"${word%"$piece"}"}"
-        COMPREPLY+=("$quoted")
-    done < <(klog --complete $((${#verb[@]} + ${#before[@]} - 2)) "${line[@]//[\'\"]/}" 2>/dev/null)
-    ((${#COMPREPLY[@]})) && return 0
+    if ! [[ $head =~ [\<\>][[:space:]]*[\'\"]?$ ]]; then
+        names="$(klog --complete $((${#verb[@]} + ${#before[@]} - 2)) "${line[@]//[\'\"]/}" 2>/dev/null)"
+    fi
+    if [ -n "$names" ]; then
+        COMPREPLY=()
+        compopt +o bashdefault +o default
+        while IFS=$'\t' read -r name _; do
+            [[ $name == "$word"* ]] || continue
+            name="${name#"${word%"$piece"}"}"
+            # Between quotes nothing can be quoted.
+            if [ -z "$quote" ]; then printf -v name %q "$name"; elif [[ $name == *[^[:alnum:]\ ._:/-]* ]]; then continue; fi
+            COMPREPLY+=("$name")
+        done <<< "$names"
+        return 0
+    fi
     local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
     local COMP_CWORD=$((COMP_CWORD + ${#verb[@]}))
     _klog klog "$2" "${COMP_WORDS[COMP_CWORD - 1]}"
@@ -164,14 +178,13 @@ const ZSH: &str = r#"_klog() {
 
 _klog_table() {"#;
 
+/// While it completes, fish tells nothing of the line behind the cursor.
 const FISH: &str = r#"
 # Names that there are now.
 function __klog_has_names
     set -l before (commandline -opc)
-    set -l line (commandline -op)
     set -l word (commandline -ct)
-    set -l behind (math (count $before) + 1 + (count (commandline -ot)))
-    set -g __klog_names (klog --complete (math (count $before) - 1) $before[2..] "$word" $line[$behind..] 2>/dev/null | string replace -r '\t.*' '')
+    set -g __klog_names (klog --complete (math (count $before) - 1) $before[2..] "$word" 2>/dev/null | string replace -r '\t.*' '')
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
@@ -216,5 +229,6 @@ mod tests {
     #[test]
     fn names_are_those_of_the_brokers_on_the_line() {
         check("-b h:1 topic delete | -Xa=b --profile=p", "topic --brokers=h:1 --property=a=b --profile=p");
+        check("-b $B topic delete |", "");
     }
 }
