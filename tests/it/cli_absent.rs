@@ -94,6 +94,7 @@ fn what_is_to_be_changed_is_not_asked_of_a_node_that_is_cut_off() {
     }
     at("acl add read --user u --group g").good();
     assert!(at("topic grow old +1 --assign 2 --no-headers").good().stdout.starts_with("old\t2\t3\t"));
+    assert_eq!(at("topic config set new retention.ms=777777 --no-headers").good().stdout, "retention.ms\t777777\ttopic\n");
     let file = place.path("topics.yaml");
     std::fs::write(&file, "topics:\n  old: {partitions: 3}\n  new: {}\n").unwrap();
     assert!(at(&format!("topic apply -f {}", file.display())).good().stderr.contains("everything is as"));

@@ -70,7 +70,7 @@ fn pairs(matches: &ArgMatches, op: fn(String) -> AlterOp) -> Result<Vec<AlterCon
 /// All changes or none, then what the settings are now.
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     if talk.dry {
         return show_plan(&session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true))?, talk, topic, changes);
