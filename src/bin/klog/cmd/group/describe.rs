@@ -29,8 +29,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             io::stdout().write_all(b"\x1b[H\x1b[2J")?;
         }
         // A group that cannot be described now may be there the next time.
-        if let Err(error) = show(&session, matches, talk) {
-            exit::tell(&error);
+        match show(&session, matches, talk) {
+            Ok(()) => {}
+            Err(error) if exit::explain(&error).status == exit::USAGE => return Err(error),
+            Err(error) => _ = exit::tell(&error),
         }
         if is_abandoned(&io::stdout()) {
             return Ok(());
