@@ -149,7 +149,8 @@ _klog_live() {
             name="${name#"${word%"$piece"}"}"
             # Between quotes nothing can be quoted.
             if [ -z "$quote" ]; then printf -v name %q "$name"; elif [[ $name == *[^[:alnum:]\ ._:/-]* ]]; then continue; fi
-            COMPREPLY+=("$name")
+            # Two of this form would share a beginning that leaves a quote open.
+            [[ $name == \$\'* ]] || COMPREPLY+=("$name")
         done <<< "$names"
         return 0
     fi
