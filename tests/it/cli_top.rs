@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::cli_records::{klog, lines, ok};
 use crate::cluster_local::Place;
-use crate::support::{Node, ending_signals};
+use crate::support::{LONG, Node, ending_signals, until};
 use crate::terminal::Terminal;
 
 #[test]
@@ -77,6 +77,24 @@ fn a_terminal_shows_rates_and_is_given_back() {
         live.signal(signal);
         live.ends();
     }
+}
+
+/// Or what is typed for the shell next would act on nodes.
+#[test]
+fn it_can_be_suspended() {
+    let node = Node::start();
+    let script = format!("set -m; \"$0\" top -b {}; echo \"stopped: $?\"; read go; fg", node.address());
+    let mut shell = Command::new("setsid");
+    shell.args(["--ctty", "bash", "-c", &script, env!("CARGO_BIN_EXE_klog")]);
+    let mut live = Terminal::start(shell);
+    live.shows("q quit");
+    live.press("\x1a");
+    live.showed("stopped: 148");
+    assert!(!live.is_taken());
+    live.press("\n");
+    until("it has the screen again", LONG, || live.is_taken().then_some(()));
+    live.press("q");
+    live.ends();
 }
 
 #[test]

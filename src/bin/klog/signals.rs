@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klog::cluster::{End, Ends};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, killpg, raise};
+use nix::unistd::tcgetpgrp;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::watch;
 
@@ -16,6 +17,14 @@ use crate::output::Talk;
 /// A verb that has not ended so long after a signal says why.
 const LINGERS_AFTER: Duration = Duration::from_secs(3);
 const LINGERING: &str = "what was begun is still being finished; a second signal ends at once, without that";
+
+/// What ^C or ^Z do where the terminal acts on them itself: everybody for whom it works hears of it.
+pub fn as_by_key(signal: Signal) {
+    let _ = match tcgetpgrp(io::stdin()) {
+        Ok(group) => killpg(group, signal),
+        Err(_) => raise(signal),
+    };
+}
 
 /// This thread leaves these signals to the main one: that may hold them back, and knows of one before it does anything else.
 pub fn deafen() {

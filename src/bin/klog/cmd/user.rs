@@ -5,10 +5,9 @@ use std::os::fd::AsFd;
 
 use clap::ArgMatches;
 use klog::client::{Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential};
-use nix::sys::signal::{SigSet, SigmaskHow, Signal, killpg, raise};
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::sys::signalfd::SignalFd;
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
-use nix::unistd::tcgetpgrp;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde_json::json;
@@ -18,6 +17,7 @@ use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
+use crate::signals;
 
 const ITERATIONS: i32 = 4096;
 /// The variable with a new password.
@@ -194,7 +194,7 @@ fn ask(question: &str) -> Result<String, Failure> {
     drop(silence);
     let _ = writeln!(io::stderr());
     if is_interrupted {
-        interrupt();
+        signals::as_by_key(Signal::SIGINT);
         return Err(Failure::interrupted("nothing was done"));
     }
     let line = line.and_then(|line| String::from_utf8(line).map_err(io::Error::other)).map_err(unread)?;
@@ -212,14 +212,6 @@ fn line_of_terminal() -> io::Result<Vec<u8>> {
     let line = stdin.fill_buf()?.to_vec();
     stdin.consume(line.len());
     Ok(line)
-}
-
-/// What ^C does elsewhere: everybody for whom the terminal works hears of it.
-fn interrupt() {
-    let _ = match tcgetpgrp(io::stdin()) {
-        Ok(group) => killpg(group, Signal::SIGINT),
-        Err(_) => raise(Signal::SIGINT),
-    };
 }
 
 /// A terminal that does not echo until this is dropped. A signal would end us before that, so ^C is the end of a line meanwhile, and what others

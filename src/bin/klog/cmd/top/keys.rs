@@ -12,6 +12,8 @@ use crate::exit::{self, Failure};
 pub enum Act {
     /// The end.
     Leave,
+    /// The shell gets the terminal until `fg`.
+    Suspend,
     /// The node above.
     Up,
     /// The node below.
@@ -47,9 +49,13 @@ pub fn meaning(event: &Event) -> Option<Act> {
     if key.kind == KeyEventKind::Release {
         return None;
     }
-    // In raw mode ^C is a key as any other.
+    // In raw mode ^C and ^Z are keys as any other.
     if key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT) {
-        return (key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c')).then_some(Act::Leave);
+        return match (key.modifiers, key.code) {
+            (KeyModifiers::CONTROL, KeyCode::Char('c')) => Some(Act::Leave),
+            (KeyModifiers::CONTROL, KeyCode::Char('z')) => Some(Act::Suspend),
+            _ => None,
+        };
     }
     Some(match key.code {
         KeyCode::Char('q') => Act::Leave,

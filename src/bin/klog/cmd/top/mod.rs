@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
+use nix::sys::signal::Signal;
 use ratatui::crossterm::event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -21,7 +22,7 @@ use super::topic::{Missing, find};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
 use crate::session::{self, Session};
-use crate::signals::Stop;
+use crate::signals::{self, Stop};
 use crate::text::time::parse_duration;
 
 use keys::Act;
@@ -140,6 +141,11 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                 let node = picture.nodes.get(hand.chosen).map(|node| node.id);
                 match keys::meaning(&event) {
                     Some(Act::Leave) => return Ok(()),
+                    Some(Act::Suspend) => {
+                        drop(screen);
+                        signals::as_by_key(Signal::SIGTSTP);
+                        screen = Screen::open()?;
+                    }
                     Some(Act::Up) => hand.chosen = hand.chosen.saturating_sub(1),
                     Some(Act::Down) => hand.chosen = (hand.chosen + 1).min(picture.nodes.len().saturating_sub(1)),
                     Some(Act::Choose(number)) => {
