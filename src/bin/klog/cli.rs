@@ -266,17 +266,19 @@ fn named(text: &str) -> Result<String, &'static str> {
 }
 
 impl Verb {
+    fn alias(&self) -> Option<&'static str> {
+        (self.name == "list").then_some("ls")
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(self.name)
+            .aliases(self.alias())
             .about(self.about)
             .args(self.flags.iter().map(Flag::arg))
             .subcommands(self.verbs.iter().map(Verb::command))
             .subcommand_required(self.run.is_none())
             .arg_required_else_help(self.run.is_none())
             .disable_help_subcommand(true);
-        if self.name == "list" {
-            command = command.alias("ls");
-        }
         // Everything long goes below the flags, so that -h and --help are one text.
         let below: Vec<String> = [self.more.to_owned(), examples(self.examples)].into_iter().filter(|text| !text.is_empty()).collect();
         if !below.is_empty() {

@@ -75,7 +75,7 @@ pub fn listing(asked: &[OsString]) -> Option<Vec<OsString>> {
                 None => continue,
             },
             Some(_) | None => {
-                if let Some(verb) = verbs.iter().find(|verb| verb.name == word && at != cursor) {
+                if let Some(verb) = verbs.iter().find(|verb| (verb.name == word || verb.alias() == Some(word)) && at != cursor) {
                     (flags, verbs) = (verb.flags, verb.verbs);
                     continue;
                 }
@@ -220,6 +220,7 @@ mod tests {
         check("produce -l a |", "");
         check("produce -l a -t |", "topic");
         check("topic grow a |", "");
+        check("topic ls |", "topic");
         check("group reset |", "group");
         check("group reset g -t |", "topic");
         check("--profile |", "profile");
