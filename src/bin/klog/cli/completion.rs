@@ -1,5 +1,5 @@
-//! Completion in shells: clap's scripts know verbs and flags, and ask `klog --complete` for the names that there are now. Only that reads the
-//! line, so that every shell offers the same. Must never know a broker: it says which verb lists the names.
+//! Completion in shells: clap's scripts know verbs and flags, and ask `klog --complete` for the names that there are now. A script cuts the
+//! line into words and quotes what is offered; what a word means is read here. Must never know a broker: it says which verb lists the names.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -11,7 +11,7 @@ use super::{COMMON, Flag, Live, Takes, VERBS, Verb};
 /// What says whose names are meant.
 const TO_WHOM: [&str; 3] = ["brokers", "property", "profile"];
 
-/// A shell stands still meanwhile.
+/// For each question to the brokers: a shell stands still meanwhile.
 const PATIENCE: &str = "default.api.timeout.ms=3000";
 
 /// The script of a shell.
