@@ -210,12 +210,11 @@ impl Outbox {
                 self.sent += stream.try_io(Interest::WRITABLE, || Ok(send(stream.as_raw_fd(), part, MsgFlags::MSG_NOSIGNAL)?))?;
                 return Ok(self.sent == self.answers.writer.bytes.len() && self.done());
             };
-            // Bytes before a region wait for it in the kernel, so that they travel together. What of the region lies before a whole page goes with
-            // them as a copy: pages that begin in the middle take the kernel half as long again, at 66 KB.
+            // Bytes before a region wait for it in the kernel, so that they travel together. What of a long region lies before a whole page goes
+            // with them as a copy.
             let mut page = [0; PAGE_BYTES];
-            let copied = slice.unaligned(&mut page);
-            let (is_all, parts) = (copied.len() == slice.bytes_len, [IoSlice::new(part), IoSlice::new(copied)]);
-            let flags = if is_all { MsgFlags::MSG_NOSIGNAL } else { MORE.union(MsgFlags::MSG_NOSIGNAL) };
+            let parts = [IoSlice::new(part), IoSlice::new(slice.unaligned(&mut page))];
+            let flags = MORE.union(MsgFlags::MSG_NOSIGNAL);
             let sent = stream.try_io(Interest::WRITABLE, || Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?))?;
             let of_part = sent.min(part.len());
             self.sent += of_part;
@@ -360,7 +359,7 @@ mod tests {
     #[tokio::test]
     async fn regions_arrive_whole_wherever_they_begin_and_end() {
         // In the middle of a page, to its end, over it, on its edge, and nearly all of the file.
-        check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (1, (1 << 18) - 1)], b"").await;
+        check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (4095, 140_000), (1, (1 << 18) - 1)], b"").await;
     }
 
     #[tokio::test]
