@@ -85,6 +85,11 @@ def becomes(f, want, what=''):
     eq(got, want, what)
 
 
+def eventually(f, want, what=''):
+    """eq for what is true at once, unless a node has just died."""
+    becomes(f, want, what) if A.chaos else eq(f(), want, what)
+
+
 # ------------------------------------------------------------------ confluent_kafka (librdkafka)
 def conf(**kw):
     c = {'bootstrap.servers': B, 'socket.timeout.ms': 15000, 'log_level': 2}
@@ -107,6 +112,15 @@ def adm():
         from confluent_kafka.admin import AdminClient
         _ADM = AdminClient(conf())
     return _ADM
+
+
+def listed_offset(tp, spec, **kw):
+    """Where the leader dies before it has answered, librdkafka reports success and no offset."""
+    k = ck()
+    found = list(adm().list_offsets({tp: spec}, request_timeout=15, **kw).values())[0].result(20)
+    if found.offset == k.OFFSET_INVALID:
+        raise k.KafkaException(k.KafkaError(k.KafkaError._TRANSPORT))
+    return found
 
 
 def everywhere(f, what):
@@ -326,7 +340,7 @@ def _():
     base = int(time.time() * 1000) - 10_000
     produce(t, [(None, b'a', []), (None, b'b', []), (None, b'c', [])], part=0, ts=[base, base + 500, base + 10])
     tp = k.TopicPartition(t, 0)
-    g = lambda s: list(adm().list_offsets({tp: s}, request_timeout=15).values())[0].result(20)
+    g = lambda s: listed_offset(tp, s)
     eq(g(OffsetSpec.earliest()).offset, 0, 'earliest')
     eq(g(OffsetSpec.latest()).offset, 3, 'latest')
     r = g(OffsetSpec.max_timestamp())
@@ -577,7 +591,8 @@ def _():
     c.subscribe([t])
     drain(c, 10)
     c.commit(asynchronous=False)
-    assert g in [x.group_id for x in a.list_consumer_groups(request_timeout=15).result(20).valid]
+    # Between two coordinators a group is in nobody's list.
+    eventually(lambda: g in [x.group_id for x in a.list_consumer_groups(request_timeout=15).result(20).valid], True, 'listed')
     d = a.describe_consumer_groups([g])[g].result(20)
     eq((d.state.name, len(d.members), d.partition_assignor), ('STABLE', 1, 'range'), 'described')
     kerr(a.delete_consumer_groups([g])[g], 'NON_EMPTY_GROUP')
@@ -629,7 +644,7 @@ def _():
     produce(t, [(None, b'after', [])], part=0)
     eq(committed_vs_not(t), ([b'plain', b'open', b'after'], [b'plain']), 'while open')
     tp = k.TopicPartition(t, 0)
-    lo = lambda iso: list(adm().list_offsets({tp: OffsetSpec.latest()}, isolation_level=iso).values())[0].result(20).offset
+    lo = lambda iso: listed_offset(tp, OffsetSpec.latest(), isolation_level=iso).offset
     eq((lo(k.IsolationLevel.READ_COMMITTED), lo(k.IsolationLevel.READ_UNCOMMITTED)), (1, 3), 'LSO, HW')
     p.abort_transaction(20)
     becomes(lambda: committed_vs_not(t), ([b'plain', b'open', b'after'], [b'plain', b'after']), 'after abort')
@@ -762,9 +777,12 @@ def _():
     from confluent_kafka import ElectionType
     k = ck()
     t = mk(1)
-    r = adm().elect_leaders(ElectionType.PREFERRED, [k.TopicPartition(t, 0)]).result(20)
-    e = list(r.values())[0]
-    assert e is None or e.code() == k.KafkaError.ELECTION_NOT_NEEDED, e
+
+    def refusal():
+        e, = adm().elect_leaders(ElectionType.PREFERRED, [k.TopicPartition(t, 0)]).result(20).values()
+        return None if e is None or e.code() == k.KafkaError.ELECTION_NOT_NEEDED else e.name()
+    # The preferred leader may be the node that is dead just now.
+    eventually(refusal, None, 'refused')
 
 
 @check('confluent', 'SCRAM credentials: upsert, describe, delete')
@@ -1084,7 +1102,11 @@ def _():
         while len(got) < 10:
             got.append((await asyncio.wait_for(c.getone(TopicPartition(t, 0)), PATIENCE)).value)
         eq(got, [b'a%d' % i for i in range(5)] + [b'c%d' % i for i in range(5)])
-        eq(await c.committed(TopicPartition(src, 0)), 9, 'offset committed')
+        # The group's coordinator gets its marker after the commit is answered, and aiokafka cannot ask it to wait for that (KIP-447).
+        end = time.time() + PATIENCE
+        while (offset := await c.committed(TopicPartition(src, 0))) != 9 and time.time() < end:
+            await asyncio.sleep(0.2)
+        eq(offset, 9, 'offset committed')
         await aend(c)
     arun(go())
 

@@ -17,6 +17,10 @@ tool() { # NAME ARGS…: stdout is the tool's, its talk goes to $W/err
     return $rc
 }
 at() { local name=$1; shift; tool "$name" --bootstrap-server "$B" "$@"; }
+listed() { # groups|topics: those of this run, or that the tool has failed
+    at "$1" --list >"$W/list" || echo "exit $?"
+    grep -- "^$T" "$W/list"
+}
 short() { head -c 200 <<<"$1" | tr '\n' ' '; }
 check() { # NAME WANT GOT
     if [ "$2" == "$3" ]; then pass=$((pass + 1)); echo "PASS kafka-tools: $1"; else
@@ -56,7 +60,7 @@ succeeds "groups --reset-offsets --to-earliest" at groups --reset-offsets --grou
 check "groups: lag after the reset" 1000 "$(at groups --describe --group "$T-g" | awk -v t="$T" '$2 == t { lag += $6 } END { print lag + 0 }')"
 succeeds "groups --delete-offsets" at groups --delete-offsets --group "$T-g" --topic "$T"
 succeeds "groups --delete" at groups --delete --group "$T-g"
-check "groups --list after it" "" "$(at groups --list | grep -x -- "$T-g")"
+check "groups --list after it" "" "$(listed groups)"
 
 # --- delete-records
 end=$(at get-offsets --topic "$T" --time -1 --partitions 0 | awk -F: '{ print $3 }')
@@ -84,7 +88,7 @@ at verifiable-consumer --topic "$T-ver" --group-id "$T-vg" --max-messages 2000 -
 check "verifiable-consumer: 2000 read, committed" "2000 true" "$(awk -F'"count":' '/"name":"records_consumed"/ { split($2, a, /[,}]/); n += a[1] } /"name":"offsets_committed"/ { ok = /"success":true/ } END { print n, (ok ? "true" : "false") }' "$W/out")"
 
 for topic in "$T" "$T-perf" "$T-ver"; do succeeds "topics --delete ${topic#"$T"}" at topics --delete --topic "$topic"; done
-check "topics --list after it" "" "$(at topics --list | grep -- "^$T")"
+check "topics --list after it" "" "$(listed topics)"
 
 echo "$pass passed, $fail failed"
 [ $fail == 0 ]
