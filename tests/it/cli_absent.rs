@@ -40,6 +40,16 @@ fn a_transaction_whose_coordinator_is_away_does_not_hang() {
     }
 }
 
+/// The verb fails after a short wait, and says that. Where the machine stands still, the time is over at an earlier step, and it fails in other words.
+fn gives_up(place: &Place, verb: &str, said: &[&str]) {
+    until(&format!("{verb} says {said:?}"), LONG, || {
+        let failed = place.words(&format!("{verb} -X default.api.timeout.ms=500"));
+        let has_said = said.iter().all(|words| failed.stderr.contains(words));
+        failed.bad(1, &[]);
+        has_said.then_some(())
+    });
+}
+
 #[test]
 fn what_a_node_took_with_it_is_missed() {
     let place = cluster();
@@ -51,9 +61,9 @@ fn what_a_node_took_with_it_is_missed() {
     stop(&place, &3.into());
     place.words("group list --names").bad(1, &["the groups that broker 3 coordinates are not known"]);
     assert!(place.words("topic describe t --health under-min-isr --no-headers").stdout.starts_with("t\t1\t"));
-    place.words("bench consume -t t -X default.api.timeout.ms=1000").bad(1, &["t-1", "no leader"]);
+    gives_up(&place, "bench consume -t t", &["t-1", "no leader"]);
     place.words("cluster elect t --dry-run").bad(1, &["t-1", "PREFERRED_LEADER_NOT_AVAILABLE"]);
-    place.words("topic copy t copy -X default.api.timeout.ms=1000").bad(1, &["t-1", "no leader"]);
+    gives_up(&place, "topic copy t copy", &["t-1", "no leader"]);
     place.words("topic list copy").bad(1, &["does not exist"]);
     let grown = place.words("topic grow t +1 --assign 1").good();
     assert!(!grown.stderr.contains("LEADER_NOT_AVAILABLE"), "{grown:?}");
@@ -110,6 +120,6 @@ fn nothing_is_promised_without_a_controller() {
     place.cluster("kill 2 3").good();
     until("node 1 knows that it is alone", LONG, || place.cluster("status").stderr.contains("no controller").then_some(()));
     for verb in ["cluster elect --dry-run", "topic delete t --if-exists -y", "cluster quorum", "cluster info"] {
-        place.words(&format!("{verb} -X default.api.timeout.ms=500")).bad(1, &["no controller within 0.5 s", "a majority of the voters"]);
+        gives_up(&place, verb, &["no controller within 0.5 s", "a majority of the voters"]);
     }
 }

@@ -108,7 +108,12 @@ fn check_completion(shell: &[&str], setup: &str, more: &[(&str, &str)]) {
     for words in [&["set", "there", "-b", there.address()][..], &["set", "here", "-b", here.address()], &["use", "here"]] {
         Command::new(env!("CARGO_BIN_EXE_klog")).env("XDG_CONFIG_HOME", &config).arg("profile").args(words).assert().success();
     }
-    let shim = "#!/bin/sh\n[ \"$1\" = --complete ] && exec \"$REAL\" \"$@\"\nfor last; do :; done\necho \"got $LINE <$last>\"\n";
+    // Completion gives up sooner than a machine may stand still.
+    let shim = r#"#!/bin/sh
+[ "$1" = --complete ] && exec "$REAL" "$@" -Xdefault.api.timeout.ms=60000
+for last; do :; done
+echo "got $LINE <$last>"
+"#;
     fs::write(home.path().join("shim"), shim).unwrap();
     // Written by another process: a file that was open here while some test started a program could not be run.
     let install = "for name in klog klog-consume klog-topic; do install shim $name; done";

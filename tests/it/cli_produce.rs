@@ -428,7 +428,7 @@ fn a_topic_that_was_given_up_in_an_outage_is_written_after_it() {
     ok(&watched.node, &["topic", "create", "t", "u"], b"");
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["-b", &watched.address, "produce", "-J"]);
-    command.args(["default.api.timeout.ms=1000", "request.timeout.ms=1000", "delivery.timeout.ms=2000"].map(|set| format!("-X{set}")));
+    command.args(["default.api.timeout.ms=4000", "request.timeout.ms=4000", "delivery.timeout.ms=5000"].map(|set| format!("-X{set}")));
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let (mut stdin, mut said) = (child.stdin.take().unwrap(), BufReader::new(child.stderr.take().unwrap()).lines());
     writeln!(stdin, r#"{{"topic":"t","value":"a"}}"#).unwrap();

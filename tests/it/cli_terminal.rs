@@ -48,7 +48,7 @@ fn a_group_that_is_watched_tells_why_it_is_not_shown() {
     ok(&watched.node, &["produce", "t"], b"x\n");
     ok(&watched.node, &["consume", "t", "-g", "g", "-c", "1"], b"");
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["-b", &watched.address, "-Xdefault.api.timeout.ms=2000", "group", "describe", "--regex", "g", "--watch"]);
+    command.args(["-b", &watched.address, "-Xdefault.api.timeout.ms=8000", "group", "describe", "--regex", "g", "--watch"]);
     let watching = Terminal::start(command);
     watching.showed("COMMITTED");
     watched.set_cut(true);

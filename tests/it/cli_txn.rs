@@ -241,7 +241,8 @@ fn what_ends_while_coordinators_are_asked_does_not_hang() {
 #[test]
 fn a_commit_that_stays_undecided_tells_what_was_committed_before() {
     let watched = Watched::start();
-    ok(&watched.node, &["topic", "create", "t"], b"");
+    // The coordinator is there before time is short.
+    ok(&watched.node, &["produce", "t", "--txn", "x"], b"w\n");
     let is_first = AtomicBool::new(true);
     watched.answers_some(move |_: EndTxnRequest| {
         let absent = EndTxnResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..EndTxnResponse::default() };

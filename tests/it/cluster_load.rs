@@ -1,6 +1,7 @@
 //! A cluster of real nodes under a client that writes on: what is done to nodes must show as a pause at most. The client is librdkafka with its
 //! own defaults, idempotent, acks=all.
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,6 +22,8 @@ use crate::support::{LONG, until};
 #[derive(Clone, Default)]
 struct Outcome {
     acked: Arc<AtomicUsize>,
+    /// The partitions that have acknowledged one since somebody emptied this.
+    heard: Arc<Mutex<BTreeSet<i32>>>,
     failed: Arc<Mutex<Vec<String>>>,
 }
 
@@ -31,7 +34,10 @@ impl ProducerContext for Outcome {
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         match result {
-            Ok(_) => drop(self.acked.fetch_add(1, Ordering::Relaxed)),
+            Ok(message) => {
+                self.heard.lock().unwrap().insert(message.partition());
+                self.acked.fetch_add(1, Ordering::Relaxed);
+            }
             Err((error, _)) => self.failed.lock().unwrap().push(error.to_string()),
         }
     }
@@ -49,6 +55,7 @@ fn producer(brokers: &str, outcome: &Outcome) -> BaseProducer<Outcome> {
 
 /// Writes the numbers from 0 on, each to the next partition, until it is dropped.
 struct Writer {
+    partitions: usize,
     outcome: Outcome,
     ends: Arc<AtomicBool>,
     thread: Option<JoinHandle<usize>>,
@@ -70,17 +77,19 @@ impl Writer {
             producer.flush(LONG).unwrap();
             number
         });
-        Writer { outcome, ends, thread: Some(thread) }
+        Writer { partitions, outcome, ends, thread: Some(thread) }
     }
 
     fn acked(&self) -> usize {
         self.outcome.acked.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many more are acknowledged.
+    /// Waits until so many more are acknowledged, and after these one by each partition: the others would hide one that stands still.
     fn goes_on(&self, count: usize) {
         let before = self.acked();
         until("writes go on", LONG, || (before + count < self.acked()).then_some(()));
+        self.outcome.heard.lock().unwrap().clear();
+        until("each partition takes writes", LONG, || (self.outcome.heard.lock().unwrap().len() == self.partitions).then_some(()));
     }
 
     /// Ends it, and gives how many it wrote: all of them are acknowledged.
@@ -102,6 +111,11 @@ impl Drop for Writer {
 /// Reads each partition of a topic from its start until `count` records have come, and asserts that they are the numbers of the writer, each
 /// once and in order.
 fn read(brokers: &str, topic: &str, partitions: usize, count: usize) {
+    read_on(brokers, topic, partitions, &AtomicUsize::new(count));
+}
+
+/// The same, where how many that are is known only later.
+fn read_on(brokers: &str, topic: &str, partitions: usize, count: &AtomicUsize) {
     let consumer: BaseConsumer = client(brokers).set("group.id", "none").create().unwrap();
     let mut all = TopicPartitionList::new();
     for partition in 0..partitions {
@@ -109,17 +123,17 @@ fn read(brokers: &str, topic: &str, partitions: usize, count: usize) {
     }
     consumer.assign(&all).unwrap();
     let mut next: Vec<usize> = (0..partitions).collect();
-    let deadline = Instant::now() + LONG;
+    let mut deadline = Instant::now() + LONG;
     let mut seen = 0;
-    while seen < count {
-        assert!(Instant::now() < deadline, "{seen} of {count} were read");
+    while seen < count.load(Ordering::Relaxed) {
+        assert!(Instant::now() < deadline, "{seen} of {count:?} were read");
         // A node that went away is an event here, and no error.
         let Some(Ok(message)) = consumer.poll(Duration::from_millis(200)) else { continue };
         let next = &mut next[usize::try_from(message.partition()).unwrap()];
         let value: usize = std::str::from_utf8(message.payload().unwrap()).unwrap().parse().unwrap();
         assert_eq!(value, *next, "partition {} at offset {}", message.partition(), message.offset());
         *next += partitions;
-        seen += 1;
+        (seen, deadline) = (seen + 1, Instant::now() + LONG);
     }
 }
 
@@ -135,15 +149,16 @@ fn a_rolling_restart_is_a_pause_to_who_writes_and_reads() {
     place.klog(&["topic", "create", "-q", "t", "-p", "6", "-r", "3", "-c", "min.insync.replicas=2"]).good();
     let writer = Writer::start(&brokers, "t", 6);
     writer.goes_on(300);
-    let before = writer.acked();
+    let count = Arc::new(AtomicUsize::new(usize::MAX));
     let reading = {
-        let brokers = brokers.clone();
-        thread::spawn(move || read(&brokers, "t", 6, before + 1000))
+        let (brokers, count) = (brokers.clone(), Arc::clone(&count));
+        thread::spawn(move || read_on(&brokers, "t", 6, &count))
     };
     place.cluster("restart --rolling").good();
     writer.goes_on(1000);
-    reading.join().unwrap();
     let written = writer.end();
+    count.store(written, Ordering::Relaxed);
+    reading.join().unwrap();
     read(&brokers, "t", 6, written);
     until("no partition lacks a replica", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
     place.cluster("down").good();

@@ -43,7 +43,8 @@ async fn create(nodes: &Nodes, name: &str, configs: &[(&str, &str)]) {
     let answer = nodes.ask(nodes.running()[0], 7, &request).await;
     assert_eq!(answer.topics[0].error_code, 0, "{:?}", answer.topics[0]);
     for number in nodes.running() {
-        nodes.until(number, "the topic is there", |node| partition(node, name).is_some()).await;
+        // A partition is there before it knows its role, and the image is shown after that.
+        nodes.until(number, "the topic is there", |node| partition(node, name).is_some() && node.image().topic(name).is_some()).await;
     }
 }
 
