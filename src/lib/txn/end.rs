@@ -31,7 +31,7 @@ pub(super) fn end_and_bump(txn: &Txn, producer: Producer, ending: Ending, fresh:
     if let TxnState::Prepared(before) | TxnState::Complete(before) = txn.state
         && txn.was_until_end(producer)
     {
-        return if before == ending { Decision::Answer(Ok(Replied::Producer(txn.client()))) } else { TxnError::InvalidState.into() };
+        return if before == ending { ended_already(txn, fresh, now) } else { TxnError::InvalidState.into() };
     }
     if let Err(error) = txn.check(producer) {
         return error.into();
@@ -49,6 +49,18 @@ pub(super) fn end_and_bump(txn: &Txn, producer: Producer, ending: Ending, fresh:
     };
     let replied = Replied::Producer(next.client());
     Decision::Change(next, replied)
+}
+
+/// Tells a client who it is since the end that it asks for. A timeout has no fresh id at hand, so who needs one gets it here.
+fn ended_already(txn: &Txn, fresh: Option<ProducerId>, now: WallMs) -> Decision {
+    if !txn.is_used_up() {
+        return Decision::Answer(Ok(Replied::Producer(txn.client())));
+    }
+    match (txn.state, fresh.map(Producer::first)) {
+        (TxnState::Prepared(_), _) => Decision::Wait,
+        (_, None) => TxnError::ProducerIdNeeded.into(),
+        (state, Some(producer)) => Decision::Change(Txn { producer, ..txn.to(state, now) }, Replied::Producer(producer)),
+    }
 }
 
 /// The next epoch, for the markers. The client gets it too, or a new id where only the markers may have it.

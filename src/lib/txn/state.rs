@@ -108,6 +108,11 @@ impl Txn {
         self.next_id.map_or(self.producer, Producer::first)
     }
 
+    /// Whether its client was fenced with the last epoch, which nobody may go on with: it needs another id.
+    pub(super) fn is_used_up(&self) -> bool {
+        self.client().epoch == ProducerEpoch::LAST
+    }
+
     /// The id that the client had before the one that it has now, if it changed with the last step.
     fn left_id(&self) -> ProducerId {
         if self.next_id.is_some() { self.producer.id } else { self.previous_id }
@@ -140,8 +145,7 @@ impl Txn {
     fn follows(&self, producer: Producer) -> bool {
         let client = self.client();
         match client.id == producer.id {
-            // Nobody may go on with the last epoch: who was fenced with it has to begin anew.
-            true => producer.next() == Some(client) && client.epoch != ProducerEpoch::LAST,
+            true => producer.next() == Some(client),
             false => producer.is_exhausted() && client.epoch == ProducerEpoch::FIRST && producer.id == self.left_id(),
         }
     }
