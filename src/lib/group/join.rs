@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::event::{GroupError, InstanceId, Join, JoinRefused, Joined, MemberId, Reply, Ticket};
 use super::members::Member;
-use super::state::{Group, Phase};
+use super::state::{Group, Phase, Promise};
 use super::timers::Timer;
 use super::turn::{Then, Turn};
-use crate::types::limits::MEMBER_ID_PROMISED_MS_MAX;
+use crate::types::limits::{MEMBER_ID_AWAITED_MS_MAX, MEMBER_ID_PROMISED_MS_MAX};
 
 /// So much of a client's name stands in the ids of its members.
 const MEMBER_ID_STEM_CHARS_MAX: usize = 1000;
@@ -75,9 +75,12 @@ impl Group {
             },
             None if join.id_first => {
                 let session = u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
-                let (held, mut armed) = (session.min(MEMBER_ID_PROMISED_MS_MAX), None);
-                turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut armed, turn.now.tick.plus_ms(held));
-                self.promised.insert(id.clone(), armed);
+                let after = |ms_max| turn.now.tick.plus_ms(session.min(ms_max));
+                let (void_at, awaited_until) = (after(MEMBER_ID_PROMISED_MS_MAX), after(MEMBER_ID_AWAITED_MS_MAX));
+                let mut promise = Promise { void_at, armed: None };
+                turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut promise.armed, awaited_until);
+                self.promised.insert(id.clone(), promise);
+                self.awaited.insert(id.clone());
                 refuse(turn, ticket, Some(id), GroupError::MemberIdRequired);
             }
             None => self.add_member(turn, ticket, id, join),
@@ -101,9 +104,7 @@ impl Group {
     }
 
     fn add_member(&mut self, turn: &mut Turn<'_>, ticket: Ticket, id: MemberId, join: Join) {
-        if let Some(mut armed) = self.promised.remove(&id) {
-            turn.timers.disarm(&self.id, Timer::Member(id.clone()), &mut armed);
-        }
+        self.end_promise(turn, &id);
         if let Phase::Preparing { initial: Some(initial) } = &mut self.phase {
             initial.more_came = true;
         }
@@ -134,7 +135,10 @@ impl Group {
         let old_leader = self.leader.clone();
         let old = self.replace_member(turn, &before, &id, GroupError::FencedInstance);
         self.park_join(turn, ticket, &id, &join);
-        self.expect_heartbeat(turn, &id);
+        match old.is_new {
+            true => self.expect_heartbeat_within(turn, &id, turn.rules.new_member_join_timeout_ms),
+            false => self.expect_heartbeat(turn, &id),
+        }
         match self.phase {
             Phase::Stable if self.members.chosen_protocol() == self.protocol => {
                 let assignments: BTreeMap<_, _> = self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect();

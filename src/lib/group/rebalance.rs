@@ -53,7 +53,7 @@ impl Group {
     }
 
     fn all_here(&self) -> bool {
-        self.members.joining_count() == self.members.count() && self.promised.is_empty()
+        self.members.joining_count() == self.members.count() && self.awaited.is_empty()
     }
 
     /// Ends the rebalance if everyone is here. A first rebalance always waits its time: nobody knows who everyone is.
@@ -178,7 +178,14 @@ impl Group {
         if self.consumers.is_some() {
             return self.consumer_timer_rang(turn, id);
         }
-        if self.promised.remove(id).is_some() {
+        if let Some(promise) = self.promised.get_mut(id) {
+            promise.armed = None;
+            if turn.now.tick < promise.void_at {
+                turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut promise.armed, promise.void_at);
+            } else {
+                self.promised.remove(id);
+            }
+            self.awaited.remove(id);
             return self.complete_join_if_all_here(turn);
         }
         let Some(member) = self.members.get_mut(id) else { return };

@@ -39,6 +39,14 @@ pub(super) struct InitialDelay {
     pub(super) more_came: bool,
 }
 
+/// A member id that waits for its member (KIP-394).
+#[derive(Debug)]
+pub(super) struct Promise {
+    pub(super) void_at: Tick,
+    /// For that, or before for when it is not awaited any more.
+    pub(super) armed: Option<Tick>,
+}
+
 /// One group.
 #[derive(Debug)]
 pub(super) struct Group {
@@ -49,8 +57,10 @@ pub(super) struct Group {
     pub(super) protocol: Option<Arc<str>>,
     pub(super) leader: Option<MemberId>,
     pub(super) members: Members,
-    /// Ids given out whose members have not joined yet, with their deadlines.
-    pub(super) promised: BTreeMap<MemberId, Option<Tick>>,
+    /// Ids given out whose members have not joined yet.
+    pub(super) promised: BTreeMap<MemberId, Promise>,
+    /// Those of them that a rebalance waits for.
+    pub(super) awaited: BTreeSet<MemberId>,
     /// Who has not asked for its assignment in this generation.
     pub(super) unsynced: BTreeSet<MemberId>,
     pub(super) subscribed: Subscribed,
@@ -79,6 +89,7 @@ impl Group {
             leader: None,
             members: Members::default(),
             promised: BTreeMap::new(),
+            awaited: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             subscribed: Subscribed::default(),
             state_since: None,
@@ -235,11 +246,17 @@ impl Group {
         }
     }
 
+    /// An id that was promised is so no more.
+    pub(super) fn end_promise(&mut self, turn: &mut Turn<'_>, id: &MemberId) {
+        if let Some(mut promise) = self.promised.remove(id) {
+            turn.timers.disarm(&self.id, Timer::Member(id.clone()), &mut promise.armed);
+            self.awaited.remove(id);
+        }
+    }
+
     /// Removes a member, or an id that was promised, and its timers. What is parked for it has been answered by the caller, or never will be.
     pub(super) fn remove_member(&mut self, turn: &mut Turn<'_>, id: &MemberId) -> Option<Member> {
-        if let Some(mut armed) = self.promised.remove(id) {
-            turn.timers.disarm(&self.id, Timer::Member(id.clone()), &mut armed);
-        }
+        self.end_promise(turn, id);
         self.unsynced.remove(id);
         let mut member = self.members.remove(id)?;
         turn.timers.disarm(&self.id, Timer::Member(id.clone()), &mut member.armed);

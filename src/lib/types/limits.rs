@@ -37,8 +37,11 @@ pub const GAPS_MAX: usize = 4_096;
 pub const PRODUCERS_PER_PARTITION_MAX: usize = 100_000;
 /// Partitions that all fetch sessions of a node remember together, some 300 bytes each. A fetch can do without a session.
 pub const FETCH_SESSION_PARTITIONS_MAX: usize = 500_000;
-/// How long a member id is held for whoever it was promised to: a client comes back with it at once.
-pub const MEMBER_ID_PROMISED_MS_MAX: u64 = 10_000;
+/// How long a member id is held for whoever it was promised to. Java's consumer comes back with it at its next poll, and with Kafka has its
+/// session for that: 45 s unless it says otherwise.
+pub const MEMBER_ID_PROMISED_MS_MAX: u64 = 60_000;
+/// How long of that a rebalance waits for it: most clients come back at once, or never.
+pub const MEMBER_ID_AWAITED_MS_MAX: u64 = 10_000;
 /// The most that a compressed batch may unpack to, in bytes.
 pub const UNCOMPRESSED_BYTES_MAX: usize = 1 << 30;
 /// Requests of a client that wait for their turn on one connection.

@@ -60,6 +60,7 @@ impl Group {
                 member.target = member.current.assigned.keys().copied().collect();
                 consumers.members.insert(member.id.clone(), member);
             }
+            consumers.topics_hash = consumers.subscriptions.hash(turn.cluster);
             // A static member that comes back reads nothing new, so nothing else would finish what the classic group had begun.
             if self.phase != Phase::Stable || !consumers.has_all_given(turn.cluster) {
                 consumers.epoch = consumers.epoch.next();
@@ -95,6 +96,7 @@ impl Group {
         self.leader = None;
         self.members = Members::default();
         self.promised.clear();
+        self.awaited.clear();
         self.unsynced.clear();
         (self.join_timer, self.sync_timer) = (None, None);
         self.subscribed = Subscribed::default();
