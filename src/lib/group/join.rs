@@ -42,9 +42,10 @@ impl Group {
         if !self.can_run(&join) {
             return refuse(turn, ticket, join.member, GroupError::InconsistentProtocol);
         }
+        let is_name_free = join.instance.as_ref().is_none_or(|instance| self.members.of_instance(instance).is_none());
         match join.member.clone() {
             None => self.join_new(turn, ticket, join),
-            Some(member) if self.promised.contains_key(&member) => self.add_member(turn, ticket, member, join),
+            Some(member) if self.promised.contains_key(&member) && is_name_free => self.add_member(turn, ticket, member, join),
             Some(member) => self.join_known(turn, ticket, member, join),
         }
     }

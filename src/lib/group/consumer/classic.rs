@@ -325,10 +325,14 @@ impl Group {
 }
 
 impl Consumers {
-    /// Whether each partition that somebody is subscribed to has an owner.
+    /// Whether each partition that somebody is subscribed to is owned by one of these.
     fn has_all_given(&self, cluster: &ClusterView) -> bool {
-        let mut topics = self.subscriptions.all().into_iter().filter_map(|name| cluster.topic(name));
-        topics.all(|(id, count)| (0..count).filter_map(PartitionIndex::new).all(|index| !self.owners.is_free(&(id, index))))
+        let is_read = |name, slot| {
+            let owner = self.owners.of(&slot).and_then(|id| self.members.get(id));
+            owner.is_some_and(|owner| self.subscriptions.wants(&owner.says, name))
+        };
+        let mut topics = self.subscriptions.all().into_iter().filter_map(|name| Some((name, cluster.topic(name)?)));
+        topics.all(|(name, (id, count))| (0..count).filter_map(PartitionIndex::new).all(|index| is_read(name, (id, index))))
     }
 
     /// What a cooperative leader has taken from a member is nobody's for a round, and the member reads on in it until it joins again.

@@ -60,6 +60,11 @@ impl Owners {
         !self.0.contains_key(slot)
     }
 
+    /// Who holds it.
+    pub(super) fn of(&self, slot: &Slot) -> Option<&MemberId> {
+        self.0.get(slot)
+    }
+
     /// Notes a holder.
     pub(super) fn take(&mut self, slot: Slot, member: &MemberId) {
         let before = self.0.insert(slot, member.clone());
