@@ -43,7 +43,7 @@ pub(super) struct InitialDelay {
 #[derive(Debug)]
 pub(super) struct Promise {
     pub(super) void_at: Tick,
-    /// For that, or before for when it is not awaited any more.
+    /// Its timer rings twice: when rebalances stop waiting for it, and at `void_at`.
     pub(super) armed: Option<Tick>,
 }
 
