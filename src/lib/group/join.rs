@@ -81,7 +81,7 @@ impl Group {
                 let mut promise = Promise { void_at, armed: None };
                 turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut promise.armed, awaited_until);
                 self.promised.insert(id.clone(), promise);
-                self.awaited.insert(id.clone());
+                self.expected.insert(id.clone());
                 refuse(turn, ticket, Some(id), GroupError::MemberIdRequired);
             }
             None => self.add_member(turn, ticket, id, join),

@@ -53,7 +53,7 @@ impl Group {
     }
 
     fn all_here(&self) -> bool {
-        self.members.joining_count() == self.members.count() && self.awaited.is_empty()
+        self.members.joining_count() == self.members.count() && self.expected.is_empty()
     }
 
     /// Ends the rebalance if everyone is here. A first rebalance always waits its time: nobody knows who everyone is.
@@ -185,7 +185,7 @@ impl Group {
             } else {
                 self.promised.remove(id);
             }
-            self.awaited.remove(id);
+            self.expected.remove(id);
             return self.complete_join_if_all_here(turn);
         }
         let Some(member) = self.members.get_mut(id) else { return };

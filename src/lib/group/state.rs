@@ -60,7 +60,7 @@ pub(super) struct Group {
     /// Ids given out whose members have not joined yet.
     pub(super) promised: BTreeMap<MemberId, Promise>,
     /// Those of them that a rebalance waits for.
-    pub(super) awaited: BTreeSet<MemberId>,
+    pub(super) expected: BTreeSet<MemberId>,
     /// Who has not asked for its assignment in this generation.
     pub(super) unsynced: BTreeSet<MemberId>,
     pub(super) subscribed: Subscribed,
@@ -89,7 +89,7 @@ impl Group {
             leader: None,
             members: Members::default(),
             promised: BTreeMap::new(),
-            awaited: BTreeSet::new(),
+            expected: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             subscribed: Subscribed::default(),
             state_since: None,
@@ -250,7 +250,7 @@ impl Group {
     pub(super) fn end_promise(&mut self, turn: &mut Turn<'_>, id: &MemberId) {
         if let Some(mut promise) = self.promised.remove(id) {
             turn.timers.disarm(&self.id, Timer::Member(id.clone()), &mut promise.armed);
-            self.awaited.remove(id);
+            self.expected.remove(id);
         }
     }
 

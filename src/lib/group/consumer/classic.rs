@@ -96,7 +96,7 @@ impl Group {
         self.leader = None;
         self.members = Members::default();
         self.promised.clear();
-        self.awaited.clear();
+        self.expected.clear();
         self.unsynced.clear();
         (self.join_timer, self.sync_timer) = (None, None);
         self.subscribed = Subscribed::default();
