@@ -6,7 +6,8 @@ confluent_kafka (librdkafka), kafka-python (pure Python) and aiokafka.
              [--rf 1] [--timeout 180] [--skip FILE] [--chaos]
 
 --chaos: nodes die and come back meanwhile. Producers are idempotent, checks of acks=0 and 1 are left out, and a check that ends by an error that
-its client calls retriable begins anew, three times at most; any other error fails it.
+its client calls retriable begins anew, three times at most; any other error fails it. What is rightly different while a node is dead is asked
+for again (`eventually`).
 
 FILE has lines 'NAME -- WHY': checks to leave out, each named as SKIP. Each other check prints PASS/FAIL; the last line is 'N passed, N failed'; exit code 1 if any failed.
 Every check makes its own topics and groups, so an existing broker can be used and runs can repeat.
@@ -778,11 +779,13 @@ def _():
     k = ck()
     t = mk(1)
 
-    def refusal():
+    def lacks_leader():
         e, = adm().elect_leaders(ElectionType.PREFERRED, [k.TopicPartition(t, 0)]).result(20).values()
-        return None if e is None or e.code() == k.KafkaError.ELECTION_NOT_NEEDED else e.name()
+        code = None if e is None else e.code()
+        assert code in (None, k.KafkaError.ELECTION_NOT_NEEDED, k.KafkaError.PREFERRED_LEADER_NOT_AVAILABLE), e
+        return code == k.KafkaError.PREFERRED_LEADER_NOT_AVAILABLE
     # The preferred leader may be the node that is dead just now.
-    eventually(refusal, None, 'refused')
+    eventually(lacks_leader, False, 'preferred leader not available')
 
 
 @check('confluent', 'SCRAM credentials: upsert, describe, delete')
