@@ -272,18 +272,48 @@ impl<'a> Reader<'a> {
             (Field::Value, _) => self.sizes.value.take(),
             (Field::Topic | Field::Date, _) => None,
         };
-        let bytes = match size {
-            None if coding == Coding::Json => self.json(until, last)?,
-            None => self.until(until, last)?,
-            Some(..=-1) => return Ok(None),
-            Some(len) => self.take(usize::try_from(len).map_err(|_| Stop::Bad(format!("a size of {len}")))?)?,
-        };
-        decode(bytes, coding).map_err(Stop::Bad)
+        if let Some(size) = size {
+            return self.sized(size, coding);
+        }
+        let from = self.at;
+        if coding == Coding::Json {
+            // The literal may stand inside of it.
+            self.skip_json()?;
+        }
+        self.until(until, last)?;
+        decode(&self.input[from..self.at], coding).map_err(Stop::Bad)
     }
 
-    /// As [`Reader::until`], but the literal may stand inside of a string, an array or an object.
-    fn json(&mut self, until: Option<&[u8]>, last: bool) -> Result<&'a [u8], Stop> {
-        let (from, rest) = (self.at, &self.input[self.at..]);
+    /// A field that has `size` bytes once it is decoded, as `consume` counts them; -1: null.
+    fn sized(&mut self, size: i64, coding: Coding) -> Result<Option<Cow<'a, [u8]>>, Stop> {
+        let Ok(len) = usize::try_from(size) else {
+            return if coding == Coding::Json { self.literal(b"null", false).map(|()| None) } else { Ok(None) };
+        };
+        let from = self.at;
+        if coding == Coding::Json {
+            self.skip_json()?;
+        }
+        if self.at == from {
+            self.take(match coding {
+                Coding::Hex => len.saturating_mul(2),
+                Coding::Base64 => len.div_ceil(3).saturating_mul(4),
+                Coding::Raw | Coding::Json | Coding::Fixed(_) => len,
+            })?;
+        }
+        let wrong = |what| Stop::Bad(format!("{what}, and its size says {len} bytes (counted after decoding)"));
+        match decode(&self.input[from..self.at], coding).map_err(wrong)? {
+            Some(bytes) if bytes.len() == len => Ok(Some(bytes)),
+            Some(bytes) => Err(wrong(format!("a field has {}", bytes.len()))),
+            None => Err(wrong("a field is null".to_owned())),
+        }
+    }
+
+    /// Goes behind the JSON string, array or object that begins here, if one does.
+    fn skip_json(&mut self) -> Result<(), Stop> {
+        let rest = &self.input[self.at..];
+        if rest.is_empty() && !self.at_end {
+            return Err(Stop::More);
+        }
         if matches!(rest.first(), Some(b'"' | b'[' | b'{')) {
             let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
             match values.next() {
@@ -293,8 +323,7 @@ impl<'a> Reader<'a> {
                 Some(Err(_)) | None => (),
             }
         }
-        self.until(until, last)?;
-        Ok(&self.input[from..self.at])
+        Ok(())
     }
 
     fn headers(&mut self, inner: &[Piece], parsed: &mut Parsed<'a>, last: bool) -> Result<(), Stop> {
@@ -546,6 +575,18 @@ mod tests {
         check_all(r"%K{big16}%V{little16}%k%v", b"\0\x01\x02\0abc", &["a=bc"]);
         check_all(r"%K,%V,%k%v;", b"2,3,kkvvv;-1,0,;", &["kk=vvv", ""]);
         check_all(r"%H{big8}%h{%K{big8}%k%V{big8}%v}%v\n", b"\x02\x01a\x01b\x01c\xffx\n", &["x [a=b] [c=~]"]);
+    }
+
+    /// So the same format reads what `consume` has written.
+    #[test]
+    fn sizes_count_decoded_bytes() {
+        check_all(r"%V %v{hex}\n", b"2 6869\n0 \n-1 \n", &["hi", "", "~"]);
+        check_all(r"%K,%V,%k{base64}%v{base64}", b"1,3,aw==YWJj-1,4,YWJjZA==", &["k=abc", "abcd"]);
+        check_all(r"%K,%V,%k{json}%v{json};", br#"1,2,"k""a\n";-1,2,null{"base64":"aGk="};0,3,""123;"#, &["k=a\n", "hi", "=123"]);
+        for (format, input) in [(r"%V %v{json}\n", "4 \"hi\"\n"), (r"%V %v{base64}\n", "2 aw==\n"), (r"%V %v{hex}\n", "2 68\n1 69\n")] {
+            let bad = InputFormat::parse(format).unwrap().step(input.as_bytes(), true).unwrap_err();
+            assert!(bad.reason.contains("counted after decoding"), "{format}: {}", bad.reason);
+        }
     }
 
     #[test]
