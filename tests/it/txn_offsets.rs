@@ -170,6 +170,38 @@ fn records_and_offsets_count_together_also_over_a_restart() {
     assert_eq!(stage(&mut conn, 5, &by, 10), ErrorCode::InvalidProducerEpoch);
 }
 
+/// The coordinator keeps the last epoch for the marker that fences. Who gets there by a timeout must go on, by what the disk says alone.
+#[test]
+fn a_producer_that_is_timed_out_at_its_last_epoch_goes_on_after_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let mut node = Node::open(&data, &["--set", "transaction.abort.timed.out.transaction.cleanup.interval.ms=50"]);
+    let mut conn = connect(&node);
+    let first = init(&mut conn);
+    let again = InitProducerIdRequest { transactional_id: Some(ID.into()), transaction_timeout_ms: 1, ..Default::default() };
+    let mut last = Producer { id: first.id, epoch: first.epoch };
+    while last.epoch < i16::MAX - 1 {
+        for _ in conn.send_together(4, &vec![again.clone(); (i16::MAX - 1 - last.epoch).min(256) as usize]).unwrap() {
+            let (_, answer) = conn.read::<InitProducerIdRequest>(4).unwrap().unwrap();
+            last.epoch = last.epoch.max(answer.producer_epoch);
+        }
+    }
+    add_partition(&mut conn, &last);
+    until("the marker is written", LONG, || (stable_end(&mut conn) == 1).then_some(()));
+
+    node.kill();
+    let node = Node::open(&data, &[]);
+    let mut conn = connect(&node);
+    let going_on = InitProducerIdRequest { producer_id: last.id, producer_epoch: last.epoch, transaction_timeout_ms: 60_000, ..again };
+    let busy = [ErrorCode::CoordinatorLoadInProgress, ErrorCode::ConcurrentTransactions];
+    let answer = until("an answer", LONG, || Some(conn.call(4, &going_on)).filter(|answer| !busy.contains(&answer.error_code.into())));
+    assert_eq!((ErrorCode::from(answer.error_code), answer.producer_epoch), (ErrorCode::None, 0));
+    assert_ne!(answer.producer_id, first.id);
+    let next = Producer { id: answer.producer_id, epoch: answer.producer_epoch };
+    assert_eq!((produce(&mut conn, 12, &next, 0), end(&mut conn, &next, true)), (ErrorCode::None, ErrorCode::None));
+    until("the record counts", LONG, || (stable_end(&mut conn) == 3).then_some(()));
+}
+
 #[test]
 fn who_may_not_know_of_a_topic_learns_nothing_of_its_offsets() {
     let open = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];

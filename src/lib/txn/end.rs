@@ -53,7 +53,7 @@ pub(super) fn end_and_bump(txn: &Txn, producer: Producer, ending: Ending, fresh:
 
 /// Tells a client who it is since the end that it asks for. A timeout has no fresh id at hand, so who needs one gets it here.
 fn ended_already(txn: &Txn, fresh: Option<ProducerId>, now: WallMs) -> Decision {
-    if !txn.is_used_up() {
+    if !txn.is_fenced_at_last_epoch() {
         return Decision::Answer(Ok(Replied::Producer(txn.client())));
     }
     match (txn.state, fresh.map(Producer::first)) {

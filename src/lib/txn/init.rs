@@ -35,7 +35,7 @@ fn renew(txn: &Txn, ask: &Init, now: WallMs) -> Decision {
     let last_epoch = ask.known.map(|known| known.epoch);
     let empty =
         Txn { last_epoch, timeout_ms: ask.timeout_ms, partitions: BTreeSet::new(), started_at: None, ..txn.to(TxnState::Empty, now) };
-    if ask.known.is_some_and(|known| known != txn.producer) && !txn.is_used_up() {
+    if ask.known.is_some_and(|known| known != txn.producer) && !txn.is_fenced_at_last_epoch() {
         // It asks again: it has its new epoch already, and nobody else can have got it.
         return change(Txn { previous_id: txn.previous_id, ..empty });
     }

@@ -109,7 +109,7 @@ impl Txn {
     }
 
     /// Whether its client was fenced with the last epoch, which nobody may go on with: it needs another id.
-    pub(super) fn is_used_up(&self) -> bool {
+    pub(super) fn is_fenced_at_last_epoch(&self) -> bool {
         self.client().epoch == ProducerEpoch::LAST
     }
 
