@@ -13,6 +13,7 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
 
+use crate::cli_records::ok;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
@@ -124,6 +125,15 @@ fn there_are_as_many_connections_as_there_may_be() {
     drop(first);
     third.set_answer_max(LONG);
     assert!(third.read_frame().unwrap().is_some());
+}
+
+/// The setting is stored, so a new start would not help.
+#[test]
+fn a_limit_of_one_connection_can_be_taken_back() {
+    let node = Node::start();
+    ok(&node, &["config", "set", "max.connections=1"], b"");
+    ok(&node, &["config", "unset", "max.connections"], b"");
+    ok(&node, &["produce", "needs-two"], b"a line\n");
 }
 
 /// More than the buffers of two sockets hold: who has sent so much knows that the node reads it.

@@ -382,8 +382,19 @@ impl Client {
     /// An open connection, made now where there is none. After failures it waits a growing time before it tries again.
     pub(crate) async fn connection(&self, target: Target, lane: Lane) -> Result<Arc<Connection>, ClientError> {
         let address = self.address_of(&target)?;
-        let slot = Arc::clone(lock(&self.shared.slots).entry((target, lane)).or_default());
-        slot.connection(address, &self.shared.config).await
+        self.slot(target, lane, &address).connection(address, &self.shared.config).await
+    }
+
+    /// A broker takes over the connection to the server of `bootstrap.servers` at its `address`: that saves a handshake and a login, and a
+    /// broker that allows one connection can still be told to allow more.
+    fn slot(&self, target: Target, lane: Lane, address: &str) -> Arc<Slot> {
+        let mut slots = lock(&self.shared.slots);
+        let place = (target, lane);
+        if let Some(slot) = slots.get(&place) {
+            return Arc::clone(slot);
+        }
+        let slot = slots.remove(&(Target::Seed(address.to_owned()), lane)).unwrap_or_default();
+        Arc::clone(slots.entry(place).or_insert(slot))
     }
 
     fn address_of(&self, target: &Target) -> Result<String, ClientError> {
