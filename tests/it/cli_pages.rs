@@ -65,7 +65,11 @@ fn man_pages_render_without_warnings() {
         let output =
             man.env("MANWIDTH", "80").env("LC_ALL", "C.UTF-8").arg("--warnings").arg("-l").arg(folder.join(name)).output().unwrap();
         assert!(output.status.success() && output.stderr.is_empty(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
-        assert!(String::from_utf8_lossy(&output.stdout).to_lowercase().contains("klog"), "{name}");
+        let shown = String::from_utf8_lossy(&output.stdout);
+        assert!(shown.to_lowercase().contains("klog"), "{name}");
+        let help = String::from_utf8(klog(&name.trim_end_matches(".1").split('-').skip(1).chain(["--help"]).collect::<Vec<_>>())).unwrap();
+        let examples = help.split_once("Examples:").map_or("", |(_, examples)| examples).lines().filter(|line| line.starts_with("  klog "));
+        examples.for_each(|line| assert!(shown.contains(line.trim()), "{name} breaks{line}"));
     }
 }
 

@@ -68,7 +68,7 @@ const EXPORT: Verb = Verb {
     name: "export",
     about: "Write what a group committed as topic,partition,offset",
     more: "",
-    examples: &[("klog group export billing > billing.csv", "for klog group reset --to file:billing.csv")],
+    examples: &[("klog group export billing > billing.csv", "for klog group reset billing --to file:billing.csv")],
     flags: &[GROUP],
     verbs: &[],
     run: Some(group::export::run),

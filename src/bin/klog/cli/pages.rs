@@ -1,6 +1,7 @@
 //! What is generated from the table to be read: man pages, and all of it as JSON.
 
 use clap::Command;
+use clap_mangen::roff::{Roff, bold, roman};
 use serde_json::{Value, json};
 
 use super::{Flag, Takes, VERBS, Verb};
@@ -44,17 +45,42 @@ pub fn man_pages() -> std::io::Result<Vec<(String, Vec<u8>)>> {
     let mut root = super::command();
     root.build();
     let mut pages = Vec::new();
-    pages_below(&root, "klog".to_owned(), &mut pages)?;
+    pages_below(&root, None, "klog".to_owned(), &mut pages)?;
     Ok(pages)
 }
 
-fn pages_below(command: &Command, name: String, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
-    let page = command.clone().name(name.clone()).display_name(name.clone()).disable_help_flag(true);
+/// `verb` is the row that `command` was made of; `klog` itself has none.
+fn pages_below(command: &Command, verb: Option<&Verb>, name: String, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
+    let page = command.clone().name(name.clone()).display_name(name.clone()).disable_help_flag(true).after_help(None);
     let mut text = Vec::new();
     clap_mangen::Man::new(page).title(name.to_uppercase()).date("").render(&mut text)?;
+    text.extend(verb.map(below_flags).unwrap_or_default().bytes());
     pages.push((format!("{name}.1"), text));
-    for inner in command.get_subcommands() {
-        pages_below(inner, format!("{name}-{}", inner.get_name()), pages)?;
+    for (inner, verb) in command.get_subcommands().zip(verb.map_or(VERBS, |verb| verb.verbs)) {
+        pages_below(inner, Some(verb), format!("{name}-{}", inner.get_name()), pages)?;
     }
     Ok(())
+}
+
+/// Notes and examples. Lines stay lines, and no word is split: commands can be pasted.
+fn below_flags(verb: &Verb) -> String {
+    let mut roff = Roff::new();
+    roff.control("nh", []).control("ad", ["l"]);
+    for (number, paragraph) in verb.more.split_terminator("\n\n").enumerate() {
+        match number {
+            0 => roff.control("SH", ["NOTES"]),
+            _ => roff.control("PP", []),
+        };
+        for line in paragraph.lines() {
+            roff.text([roman(line)]).control("br", []);
+        }
+    }
+    if !verb.examples.is_empty() {
+        roff.control("SH", ["EXAMPLES"]);
+    }
+    for (line, what) in verb.examples {
+        roff.control("PP", []).control("nf", []).text([bold(*line)]).control("fi", []);
+        roff.control("RS", ["4"]).text([roman(*what)]).control("RE", []);
+    }
+    roff.to_roff()
 }

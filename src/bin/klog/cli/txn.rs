@@ -61,7 +61,7 @@ const PRODUCERS: Verb = Verb {
     about: "Show the idempotent producers that partitions remember",
     more: "OPEN FROM is the offset at which a transaction begins that is open in the partition.",
     examples: &[("klog txn producers orders -p 0", "who wrote to one partition")],
-    flags: &[TOPICS.required(), REGEX, PARTITIONS],
+    flags: &[plains("topic", "TOPIC", "Topics").live(Live::Topics).required(), REGEX, PARTITIONS],
     verbs: &[],
     run: Some(txn::hanging::producers),
 };
