@@ -386,3 +386,21 @@ fn who_adds_a_third_node_is_told_what_does_not_outlive_one() {
     named(&["topic", "replicas", "__consumer_offsets", "-r", "3", "-y"]);
     assert_eq!(named(&["cluster", "add"]).stderr, "");
 }
+
+#[test]
+fn a_hint_about_one_cluster_does_nothing_to_another() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto").good();
+    let big = place.cluster("up -d -n 2 --port auto --name big").good().stdout.trim().to_owned();
+    place.words("topic create orders").good();
+    place.words(&format!("topic create orders -r 2 -b {big}")).good();
+    let delete = format!("topic delete -b {big} orders");
+    place.cluster("decommission 2 --name big --dry-run").bad(1, &["klog cluster add --name big adds", &delete]);
+    place.words(&format!("{delete} -y")).good();
+    place.words("topic describe orders").good();
+
+    place.cluster("kill 2 --name big").good();
+    place.cluster("kill 2 --name big").bad(1, &["klog cluster start --name big 2 starts"]);
+    place.cluster("kill 1").good();
+    place.cluster("kill 1").bad(1, &["klog cluster start 1 starts"]);
+}

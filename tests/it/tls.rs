@@ -68,7 +68,7 @@ fn brokers_behind_tls_are_believed_when_somebody_vouches_for_them() {
     check("localhost", false, &[&format!("ssl.ca.location={}", pem("client"))], "UnknownIssuer");
     // One that nobody vouches for is believed when it was given to us itself.
     check("self-signed", false, &[&format!("ssl.ca.location={}", pem("self-signed"))], "");
-    check("self-signed", false, &[&authorities], "ertificate");
+    check("self-signed", false, &[&authorities], "vouches for itself: -X ssl.ca.location");
     check("broker", false, &[&authorities], "not valid for name");
     check("broker", false, &[&authorities, "ssl.endpoint.identification.algorithm=none"], "");
 }

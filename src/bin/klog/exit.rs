@@ -10,8 +10,7 @@ use klog::client::ErrorCode;
 use klog::client::{CONSUMER_PROTOCOL, ClientError, ConfigError};
 use serde_json::{Value, json};
 
-use crate::cli;
-use crate::output;
+use crate::{advice, cli, output};
 
 /// A failure with its reason and what to do about it.
 #[derive(Debug)]
@@ -61,9 +60,9 @@ impl Failure {
         error
     }
 
-    /// Adds what to do.
+    /// Adds what to do, see [`advice`].
     pub fn hint(mut self, hint: impl Into<String>) -> Failure {
-        self.hint = Some(hint.into());
+        self.hint = Some(advice::aimed(&hint.into()));
         self
     }
 }
@@ -214,8 +213,14 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
         ("tls handshake eof", "it may speak no TLS: -X security.protocol=PLAINTEXT or SASL_PLAINTEXT"),
         ("reset by peer", "it may speak another protocol: -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
         ("UnknownIssuer", "-X ssl.ca.location=FILE names who vouches for its certificate"),
+        ("CaUsedAsEndEntity", "its certificate vouches for itself: -X ssl.ca.location=FILE with a copy of it says that it is trusted"),
         ("not valid for name", "-b has to name it as its certificate does"),
-        ("invalid peer certificate", "its certificate has to be renewed, or a clock to be set"),
+        ("certificate expired", "its certificate has to be renewed, or a clock to be set"),
+        ("certificate not valid yet", "its certificate is of the future: a clock has to be set"),
+        (
+            "invalid peer certificate",
+            "openssl s_client -connect HOST:PORT shows its certificate; -X ssl.ca.location=FILE names who is trusted",
+        ),
         ("fatal alert: Certificate", OWN),
         ("fatal alert: UnknownCA", OWN),
         ("KeyMismatch", "the key of ssl.key.location is not that of ssl.certificate.location"),
@@ -259,7 +264,8 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         ),
         (
             ErrorCode::SecurityDisabled,
-            "the brokers have no authorizer: klog serve --set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "the brokers have no authorizer: klog serve --set authorizer.class.name=StandardAuthorizer --set super.users=User:NAME, where NAME \
+             is ANONYMOUS if nobody logs in",
         ),
         (ErrorCode::TopicAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --topic TOPIC"),
         (ErrorCode::GroupAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --group GROUP"),

@@ -1,6 +1,7 @@
 //! The `klog` command: picks the verb, runs it, and ends with the exit code that its outcome stands for.
 //! It must never know what a verb does.
 
+mod advice;
 mod cli;
 mod cmd;
 mod exit;

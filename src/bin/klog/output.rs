@@ -16,6 +16,7 @@ use nix::sys::termios::{FlushArg, tcflush};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
+use crate::advice;
 use crate::exit::Failure;
 
 /// Whether failures go to stdout as JSON. It is a static because a failure may come before any flag is understood.
@@ -120,7 +121,7 @@ impl Talk {
 
     /// Something that went wrong and did not end the command. Never silenced.
     pub fn warn(&self, text: impl AsRef<str>) {
-        self.say(text.as_ref());
+        self.say(&advice::aimed(text.as_ref()));
     }
 
     /// What happens behind the scenes; only `-v` shows it.

@@ -334,6 +334,15 @@ fn is_of(brokers: &str, profile: &Profile) -> bool {
     addresses(brokers).iter().all(|address| its.contains(address))
 }
 
+/// The brokers of a command that names none, where somebody else does.
+pub fn usual_brokers() -> Option<String> {
+    let (profiles, environment) = (Profiles::read().ok()?, std::env::var("KLOG_BROKERS").ok());
+    match choose(None, environment.as_deref(), profiles.pick(None).ok()?).ok()? {
+        Some((named, _)) => Some(named.brokers),
+        None => Some(cluster::running().ok()??.brokers),
+    }
+}
+
 /// What is here: a local cluster, whose name a person has to know, or what might listen where Kafka does.
 fn local(talk: Talk) -> Result<Named, Failure> {
     let which = |error: ClusterError| match error {

@@ -5,7 +5,7 @@ use crate::access::{AclOperation, Asker, Authorizer, CLUSTER_NAME, ResourceKind,
 use crate::config::{Scope, Settings, Value, key};
 use crate::wire::error::ErrorCode;
 
-use super::context::Context;
+use super::context::{ANONYMOUS, Context};
 use super::node::Node;
 use super::server::StartError;
 use super::to_wire;
@@ -93,8 +93,11 @@ pub fn authorizer_of(settings: &Settings, first_user: Option<&str>) -> Result<Op
 
 /// Whether there is anybody who could give others rights. A cluster in which nobody may do anything would be of no use.
 pub fn check_somebody_may(node: &Node) -> Result<(), StartError> {
+    // Nobody can be the first user where neither a login nor a certificate says who somebody is.
+    let absent = node.config.first_user.as_ref().filter(|first| node.sasl.is_empty() && node.tls.is_none() && first.name != ANONYMOUS);
+    let is_absent = |user: &String| absent.is_some_and(|first| first.name == *user);
     let is_locked =
-        |authorizer: &Authorizer| authorizer.super_users.is_empty() && !authorizer.open && node.image().access().acls.is_empty();
+        |authorizer: &Authorizer| authorizer.super_users.iter().all(is_absent) && !authorizer.open && node.image().access().acls.is_empty();
     if node.authorizer.as_ref().is_some_and(is_locked) { Err(StartError::NobodyMay) } else { Ok(()) }
 }
 

@@ -154,7 +154,8 @@ pub enum StartError {
     },
     /// There is an authorizer, and nobody who may do anything.
     #[error(
-        "authorizer.class.name is set and nobody may do anything, nor allow it: name who may do everything (--set super.users=User:NAME, or --first-user NAME)"
+        "authorizer.class.name is set and nobody may do anything, nor allow it: name who may do everything (--set super.users=User:NAME; where nobody \
+         logs in, everybody is ANONYMOUS; with sasl.enabled.mechanisms, --first-user NAME will do)"
     )]
     NobodyMay,
     /// The node cannot take part in the cluster any more.

@@ -12,7 +12,7 @@ use klog::cluster::{Cluster, Home, ThrowAway, VARIABLE};
 use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
-use crate::cmd::cluster::{failure, interruptible, program};
+use crate::cmd::cluster::{failure, interruptible, pick, program};
 use crate::cmd::flags::{number, text};
 use crate::cmd::place::{self, Ends};
 use crate::exit::{FAILED, Failure, Silent};
@@ -86,7 +86,7 @@ impl Place {
         let named = text(matches, "name");
         let around = std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty());
         let (home, away) = if named.is_some() || around {
-            (Home::pick(named).map_err(failure)?, None)
+            (pick(named)?, None)
         } else {
             let away = ThrowAway::new().map_err(failure)?;
             (away.home().clone(), Some(away))
@@ -99,7 +99,9 @@ impl Place {
         let state = Cluster::peek(&home).map_err(failure)?;
         if state.living().len() < REPLICAS {
             let message = format!("cluster '{}' has {} running nodes, and {REPLICAS} are needed", state.name, state.living().len());
-            return Err(Failure::failed("too_few_nodes", message).hint("klog cluster up -n 3").into());
+            return Err(Failure::failed("too_few_nodes", message)
+                .hint("klog cluster start NODE starts one that is down, klog cluster add adds one")
+                .into());
         }
         let session = Session::open_parallel(session::config_of_own(matches, talk, &state.brokers(), "the cluster")?)?;
         let stop = Stop::install(talk)?;

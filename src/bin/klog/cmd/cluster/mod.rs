@@ -22,6 +22,7 @@ use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
 use super::flags::{text, texts};
+use crate::advice;
 use crate::exit::{Failure, Silent, of_client};
 use crate::output::Talk;
 use crate::report::list_of;
@@ -40,7 +41,12 @@ pub fn program() -> anyhow::Result<PathBuf> {
 
 /// The cluster that is meant.
 fn home(matches: &ArgMatches) -> Result<Home, Failure> {
-    Home::pick(name(matches)?).map_err(failure)
+    pick(name(matches)?)
+}
+
+/// The same for the name that was typed, if any.
+pub fn pick(typed: Option<&str>) -> Result<Home, Failure> {
+    Home::pick(typed).inspect(|home| advice::is_about(home, typed)).map_err(failure)
 }
 
 /// The cluster that is named, as a plain argument or by the flag.
@@ -159,13 +165,13 @@ pub fn failure(error: ClusterError) -> Failure {
             Some(hint) => failed("wrong_state").hint(hint),
             None => failed("wrong_state"),
         },
-        ClusterError::Running { name, .. } => failed("running").hint(format!("klog cluster down {name} stops it")),
+        ClusterError::Running { name, .. } => failed("running").hint(format!("klog cluster down --name {name} stops it")),
         ClusterError::Busy { .. } => failed("busy"),
         ClusterError::Different { name, .. } => failed("different").hint(format!(
-            "klog cluster up --name {name} takes it as it is, klog cluster add adds a node, klog cluster rm {name} removes it"
+            "klog cluster up --name {name} takes it as it is, klog cluster add adds a node, klog cluster rm --name {name} removes it"
         )),
         ClusterError::PortKept { name, .. } => {
-            failed("port_kept").hint(format!("klog cluster down {name} first, then klog cluster up with the port"))
+            failed("port_kept").hint(format!("klog cluster down --name {name} first, then klog cluster up with the port"))
         }
         ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
         ClusterError::StateFile { path, .. } => {
