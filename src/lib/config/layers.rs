@@ -83,6 +83,11 @@ impl<'a> Layers<'a> {
             let value = self.broker(broker_key(synonym.name))?;
             Some(in_smaller_units(value, synonym.factor))
         });
+        // Below zero is "none" to a node. Tools write back what they were told, so here it has to be a value of this key.
+        let inherited = inherited.and_then(|value| match value {
+            Value::Number(..0) if key.rule.check(&value).is_err() => key.check("-1").ok(),
+            value => Some(value),
+        });
         inherited.or_else(|| key.default.and_then(|text| key.check(text).ok()))
     }
 
@@ -194,6 +199,20 @@ mod tests {
         check("retention.ms", &[], &[], both, &[], &format!("180000 Static [{shown}]"));
         let shown = format!("DynamicDefault log.retention.ms=9, {shown}");
         check("retention.ms", &[], &["log.retention.ms=9"], both, &[], &format!("9 DynamicDefault [{shown}]"));
+    }
+
+    #[test]
+    fn what_is_inherited_could_be_set() {
+        for (name, fixed, value) in [
+            ("retention.ms", "log.retention.ms=-5", "-1"),
+            ("retention.bytes", "log.retention.bytes=-5", "-5"),
+            ("segment.jitter.ms", "log.roll.jitter.ms=-1", "0"),
+            ("flush.ms", "log.flush.interval.ms=-1", "9223372036854775807"),
+        ] {
+            let (none, fixed) = (Settings::new(), settings(&[fixed]));
+            let layers = Layers { node: &none, cluster: &none, fixed: &fixed };
+            assert_eq!(layers.own_entry(key(Scope::Topic, name).expect("a topic's key"), &none).value.as_deref(), Some(value));
+        }
     }
 
     #[test]
