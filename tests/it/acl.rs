@@ -5,11 +5,14 @@ use std::process::Output;
 
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::error::ErrorCode;
 use tempfile::TempDir;
 
+use crate::cli_records::ok;
+use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 use crate::trio::Nodes;
 
@@ -112,6 +115,29 @@ fn rights_are_given_and_taken() {
     assert_eq!(guarded.ok("admin", &["acl", "list", "--no-headers"], ""), "");
 }
 
+/// The codes are those of Apache Kafka 4.3.1.
+#[test]
+fn who_may_not_know_of_a_topic_does_not_delete_it_by_name() {
+    let node = Node::start_with(&["--set", AUTHORIZER, "--set", "allow.everyone.if.no.acl.found=true"]);
+    let klog = |words: &str| ok(&node, &words.split(' ').collect::<Vec<_>>(), b"");
+    klog("topic create hidden-a seen-a free-a");
+    klog("acl add delete --user ANONYMOUS --topic hidden-* --topic free-*");
+    klog("acl add describe --user ANONYMOUS --topic hidden-* --deny");
+    klog("acl add describe --user ANONYMOUS --topic seen-*");
+    klog("acl add describe --user ANONYMOUS --cluster");
+    let mut conn = Raw::connect(node.address()).unwrap();
+    for (name, expected) in [
+        ("hidden-a", ErrorCode::TopicAuthorizationFailed),
+        ("hidden-b", ErrorCode::TopicAuthorizationFailed),
+        ("seen-a", ErrorCode::TopicAuthorizationFailed),
+        ("seen-b", ErrorCode::UnknownTopicOrPartition),
+        ("free-a", ErrorCode::None),
+    ] {
+        let answer = conn.call(5, &DeleteTopicsRequest { topic_names: vec![name.to_owned()], timeout_ms: 30_000, ..Default::default() });
+        assert_eq!(ErrorCode::from(answer.responses[0].error_code), expected, "{name}");
+    }
+}
+
 #[test]
 fn rules_need_an_authorizer_and_that_needs_somebody() {
     let node = Node::start();
@@ -120,13 +146,14 @@ fn rules_need_an_authorizer_and_that_needs_somebody() {
     assert!(output.status.code() == Some(1) && stderr.contains("authorizer.class.name"), "{stderr}");
     let folder = tempfile::tempdir().unwrap();
     for (settings, told) in [
-        (&[AUTHORIZER][..], "--first-user"),
-        (&["authorizer.class.name=org.example.Ranger"], "klog has no org.example.Ranger"),
-        (&[AUTHORIZER, "super.users=alice"], "'alice' is no user"),
+        (&["--set", AUTHORIZER][..], "--first-user"),
+        (&["--set", AUTHORIZER, "--first-user", "admin"], "everybody is ANONYMOUS"),
+        (&["--set", "authorizer.class.name=org.example.Ranger"], "klog has no org.example.Ranger"),
+        (&["--set", AUTHORIZER, "--set", "super.users=alice"], "'alice' is no user"),
     ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));
-        settings.iter().for_each(|setting| _ = command.args(["--set", setting]));
+        command.args(settings).env("KLOG_NEW_PASSWORD", "secret");
         let output = command.timeout(LONG).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.code() == Some(1) && stderr.contains(told), "{settings:?}: {stderr}");

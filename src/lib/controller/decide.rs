@@ -127,14 +127,15 @@ fn is_validation(command: &Command) -> bool {
 }
 
 fn delete(image: &ClusterImage, keys: &[TopicKey], enabled: bool, records: &mut Vec<Record>) -> Vec<(TopicKey, Result<Removed, Refusal>)> {
-    let mut gone = BTreeSet::new();
+    let named: BTreeSet<&TopicKey> = keys.iter().collect();
+    let is_named_both_ways =
+        |topic: &Removed| named.contains(&TopicKey::Id(topic.id)) && named.contains(&TopicKey::Name(topic.name.to_string()));
     once(keys, TopicKey::clone, TopicKey::to_string)
         .into_iter()
         .map(|(key, asked)| {
-            let removed = asked.and_then(|key| delete_one(image, key, enabled)).and_then(|removed| match gone.insert(removed.id) {
-                true => Ok(removed),
-                // Once by its name and once by its id.
-                false => Err(Refusal::Twice { what: removed.name.to_string() }),
+            let removed = asked.and_then(|key| delete_one(image, key, enabled)).and_then(|removed| match is_named_both_ways(&removed) {
+                true => Err(Refusal::Twice { what: TopicKey::Name(removed.name.to_string()).to_string() }),
+                false => Ok(removed),
             });
             if let Ok(removed) = &removed {
                 records.push(Record::RemoveTopic { id: removed.id });

@@ -76,11 +76,17 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
     if cx.may(AclOperation::Delete, On::Cluster).is_ok() {
         return Ok(());
     }
-    cx.may(AclOperation::Delete, On::Topic(name)).map_err(|code| {
-        let answer = failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
-        let shows_name = cx.may(AclOperation::Describe, On::Topic(name)).is_ok();
-        if shows_name { ResponseTopic { name: Some(name.to_owned()), ..answer } } else { answer }
-    })
+    let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
+    match (key, cx.may(AclOperation::Describe, On::Topic(name)), cx.may(AclOperation::Delete, On::Topic(name))) {
+        // By name the answer would tell whether there is such a topic. Who has its id knows that.
+        (TopicKey::Name(_), Err(code), _) | (TopicKey::Id(_), Err(_), Err(code)) => Err(denied(code)),
+        (_, _, Ok(())) => Ok(()),
+        (_, Ok(()), Err(_)) if image.topic(name).is_none() => {
+            let refusal = Refusal::UnknownTopic { name: name.to_owned() };
+            Err(failed(key.clone(), to_wire::refusal(&refusal), refusal.to_string()))
+        }
+        (_, Ok(()), Err(code)) => Err(ResponseTopic { name: Some(name.to_owned()), ..denied(code) }),
+    }
 }
 
 fn code(version: i16, refusal: &Refusal) -> ErrorCode {
