@@ -53,6 +53,7 @@ mod hostile_codec;
 mod hostile_sizes;
 mod memory;
 mod monitor;
+mod moved_away;
 mod peers;
 mod quorum;
 mod raw;

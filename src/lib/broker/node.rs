@@ -7,7 +7,9 @@ use crate::access::{Authorizer, SaslMechanism, Windows};
 use crate::config::BrokerConfig;
 use crate::controller::ClusterImage;
 use crate::log::{DataFolder, FolderError};
-use crate::types::{BrokerId, Clock, SystemClock, TopicId, TopicPartition, Uuid, limits};
+use crate::replica::Refusal;
+use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
+use crate::wire::error::ErrorCode;
 
 use super::connection::request_memory::RequestMemory;
 use super::connection::tls::Tls;
@@ -17,7 +19,7 @@ use super::groups::GroupCoordinators;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
 use super::partition::Partition;
-use super::partitions::{Lacking, Partitions, PartitionsError, Wanted};
+use super::partitions::{Lacking, Partitions, PartitionsError, Topic, Wanted};
 use super::peers::Peers;
 use super::producer_ids::ProducerIds;
 use super::quorum::{Parts, QuorumHandle};
@@ -172,6 +174,21 @@ impl Node {
     /// The partition, if this node has a replica of it.
     pub fn partition(&self, tp: &TopicPartition) -> Option<Arc<Partition>> {
         self.partitions.table().topic(tp.topic.as_str())?.partition(tp.partition.get()).cloned()
+    }
+
+    /// What is said of a partition that is there, but not on this node; `None` where there is none.
+    pub(super) fn elsewhere(&self, topic: &Topic, index: i32) -> Option<Refusal> {
+        let image = self.image();
+        let partition = image.topic_by_id(topic.id)?.partition(PartitionIndex::new(index)?)?;
+        Some(Refusal::NotLeader { leader: partition.leader, epoch: partition.leader_epoch })
+    }
+
+    /// The code for a partition that this node does not have. Clients look for its leader only where they are told that it is another.
+    pub(super) fn not_here(&self, topic: Option<&Arc<Topic>>, index: i32) -> ErrorCode {
+        match topic.and_then(|topic| self.elsewhere(topic, index)) {
+            Some(_) => ErrorCode::NotLeaderOrFollower,
+            None => ErrorCode::UnknownTopicOrPartition,
+        }
     }
 
     /// Asks the fetch sessions something.

@@ -291,7 +291,13 @@ impl Partitions {
         }
         // One that cannot be renamed is a stray to the next start; the others go.
         gone.iter().for_each(|partition| self.notes.deleted(&partition.tp().topic));
-        let deleted = gone.iter().filter_map(|partition| partition.take_log()).map(Log::delete);
+        let taken = gone.iter().filter_map(|partition| {
+            let log = partition.take_log();
+            // It still names this node as its leader: a coordinator knows by the missing log that it is over.
+            self.moved(partition.tp().topic.as_str()).into_iter().for_each(Notify::notify_one);
+            log
+        });
+        let deleted = taken.map(Log::delete);
         deleted.fold(outcome, |outcome, deleted| {
             outcome.and(deleted.map(|removal| self.remove_later([removal])).map_err(PartitionsError::from))
         })

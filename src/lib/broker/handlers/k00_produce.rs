@@ -26,7 +26,7 @@ use super::super::partitions::Topic;
 use super::super::rights::On;
 use super::super::to_wire;
 use super::super::txn::InTxn;
-use super::{elsewhere, leader_endpoints};
+use super::leader_endpoints;
 
 /// First version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
@@ -336,7 +336,7 @@ fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<T
         return Err(ErrorCode::InvalidTopicException.into());
     }
     let Some(partition) = topic.partition(index) else {
-        let elsewhere = elsewhere(cx, topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let elsewhere = cx.node.elsewhere(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         return Err(not_written(&elsewhere.into()).into());
     };
     if !terms.is_transactional && says_transactional(records) {

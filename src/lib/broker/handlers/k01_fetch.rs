@@ -26,7 +26,7 @@ use super::super::rights::On;
 use super::super::sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
 use super::super::to_wire;
 use super::super::watch::{Waiter, Watch};
-use super::{elsewhere, leader_endpoints};
+use super::leader_endpoints;
 
 /// First version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
@@ -234,7 +234,7 @@ impl Fetch {
                 found
             }
         };
-        found.partition(partition).ok_or_else(|| match elsewhere(&self.cx, found, partition) {
+        found.partition(partition).ok_or_else(|| match self.cx.node.elsewhere(found, partition) {
             Some(refusal) => Part::Refused(refusal.into()),
             None => Part::Unknown(ErrorCode::UnknownTopicOrPartition),
         })

@@ -13,7 +13,6 @@ use super::super::context::Context;
 use super::super::partition::{Isolation, Partition, PartitionReadError};
 use super::super::rights::On;
 use super::super::to_wire;
-use super::elsewhere;
 
 /// First version that tells that the end is not known yet (KIP-207).
 const NOT_AVAILABLE_VERSION: i16 = 5;
@@ -91,11 +90,7 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
             let partition = cx.node.partitions.table().topic(&topic.name).and_then(|topic| topic.partition(index)).cloned();
             partitions.push(match partition {
                 Some(partition) => answer(cx, partition, asked, version, sees).await,
-                None => {
-                    let table = cx.node.partitions.table();
-                    let is_elsewhere = table.topic(&topic.name).is_some_and(|topic| elsewhere(cx, topic, index).is_some());
-                    failed(index, if is_elsewhere { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition })
-                }
+                None => failed(index, cx.node.not_here(cx.node.partitions.table().topic(&topic.name), index)),
             });
         }
         if !partitions.is_empty() {

@@ -33,7 +33,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
         let may = cx.may(AclOperation::Delete, On::Topic(&topic.name));
         let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         let partitions = topic.partitions.iter().map(|asked| {
-            let deleted = known.and_then(|topic| delete(topic, asked));
+            let deleted = known.and_then(|topic| delete(cx, topic, asked));
             (asked.partition_index, deleted)
         });
         begun.push((topic.name, partitions.collect::<Vec<_>>()));
@@ -81,14 +81,15 @@ async fn wait(partition: &Arc<Partition>, start: Offset, deadline: Instant) -> R
     }
 }
 
-fn delete(topic: &Topic, asked: &RequestPartition) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+fn delete(cx: &Context, topic: &Arc<Topic>, asked: &RequestPartition) -> Result<(Arc<Partition>, Offset), ErrorCode> {
     if topic.name.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let partition = topic.partition(asked.partition_index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let not_here = || cx.node.not_here(Some(topic), asked.partition_index);
+    let partition = topic.partition(asked.partition_index).ok_or_else(not_here)?;
     // Records of a log that is only compacted are the last of their keys, and not the client's to drop by age.
     let kept_by_key = partition.with_log(|log| log.config().topic.compact && !log.config().topic.delete);
-    if kept_by_key.ok_or(ErrorCode::UnknownTopicOrPartition)? {
+    if kept_by_key.ok_or_else(not_here)? {
         return Err(ErrorCode::PolicyViolation);
     }
     let before = match asked.offset {

@@ -5,7 +5,6 @@ use crate::types::LeaderEpoch;
 use crate::wire::api::k23_offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
 
 use super::super::context::Context;
 use super::super::rights::On;
@@ -25,7 +24,7 @@ pub async fn handle(cx: &Context, _version: i16, request: OffsetForLeaderEpochRe
                 return ResponsePartition { error_code: code.code(), ..none };
             }
             let Some(partition) = known.and_then(|topic| topic.partition(asked.partition)) else {
-                return ResponsePartition { error_code: ErrorCode::UnknownTopicOrPartition.code(), ..none };
+                return ResponsePartition { error_code: cx.node.not_here(known, asked.partition).code(), ..none };
             };
             let current = LeaderEpoch::new(asked.current_leader_epoch);
             let found = match LeaderEpoch::new(asked.leader_epoch) {

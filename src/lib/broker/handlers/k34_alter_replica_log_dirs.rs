@@ -9,7 +9,7 @@ use crate::wire::error::ErrorCode;
 use super::super::context::Context;
 use super::super::partitions::Table;
 use super::super::rights::On;
-use super::{elsewhere, log_dir, once};
+use super::{log_dir, once};
 
 /// What is to move to the one folder is there already; there is no other to move it to.
 pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
@@ -36,7 +36,7 @@ fn is_here(cx: &Context, table: &Table, topic: &str, index: i32) -> Result<(), E
     let topic = table.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     match topic.partition(index) {
         Some(_) => Ok(()),
-        None if elsewhere(cx, topic, index).is_some() => Err(ErrorCode::ReplicaNotAvailable),
+        None if cx.node.elsewhere(topic, index).is_some() => Err(ErrorCode::ReplicaNotAvailable),
         None => Err(ErrorCode::UnknownTopicOrPartition),
     }
 }

@@ -1,5 +1,7 @@
 //! Key 61, DescribeProducers: who writes to a partition, as its log remembers it (KIP-664).
 
+use std::sync::Arc;
+
 use crate::access::AclOperation;
 use crate::log::ProducerView;
 use crate::types::Offset;
@@ -22,7 +24,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeProducersReque
         let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         let partitions = once(topic.partition_indexes, |index| *index).map(|index| {
             let none = ResponsePartition { partition_index: index, ..ResponsePartition::default() };
-            match known.and_then(|topic| producers(topic, index)) {
+            match known.and_then(|topic| producers(cx, topic, index)) {
                 Ok(active_producers) => ResponsePartition { active_producers, ..none },
                 Err(code) => ResponsePartition { error_code: code.code(), error_message: Some(code.to_string()), ..none },
             }
@@ -33,11 +35,10 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeProducersReque
     response
 }
 
-fn producers(topic: &Topic, index: i32) -> Result<Vec<ResponseActiveProducer>, ErrorCode> {
-    let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+fn producers(cx: &Context, topic: &Arc<Topic>, index: i32) -> Result<Vec<ResponseActiveProducer>, ErrorCode> {
     // Any replica knows, not the leader alone.
-    let views = partition.with_log(|log| log.producers().map(active).collect());
-    views.ok_or(ErrorCode::UnknownTopicOrPartition)
+    let views = topic.partition(index).and_then(|partition| partition.with_log(|log| log.producers().map(active).collect()));
+    views.ok_or_else(|| cx.node.not_here(Some(topic), index))
 }
 
 fn active(view: ProducerView) -> ResponseActiveProducer {

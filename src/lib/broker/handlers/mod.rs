@@ -64,12 +64,10 @@ use std::collections::BTreeSet;
 
 use crate::access::AclOperation;
 use crate::controller::{Broker, ClusterImage};
-use crate::replica::Refusal;
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::BrokerId;
 use crate::wire::error::ErrorCode;
 
 use super::context::Context;
-use super::partitions::Topic;
 use super::rights::On;
 
 /// What is said to who may not do what it asks for.
@@ -104,13 +102,6 @@ fn log_dir(cx: &Context) -> String {
 fn offline(image: &ClusterImage, replicas: &[BrokerId]) -> Vec<i32> {
     let is_there = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     replicas.iter().filter(|id| !is_there(id)).map(|id| id.get()).collect()
-}
-
-/// What is said of a partition that is there, but not on this node; `None` where there is none.
-fn elsewhere(cx: &Context, topic: &Topic, index: i32) -> Option<Refusal> {
-    let image = cx.node.image();
-    let partition = image.topic_by_id(topic.id)?.partition(PartitionIndex::new(index)?)?;
-    Some(Refusal::NotLeader { leader: partition.leader, epoch: partition.leader_epoch })
 }
 
 /// Where the nodes are that an answer names as leaders (KIP-951), each made of id, host, port and rack: every message has a type of its own.

@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use crate::log::{EndTxn, ValidBatch};
 use crate::replica::Acks;
-use crate::types::{Clock as _, PartitionIndex, Tick};
+use crate::types::{Clock as _, Tick};
 use crate::wire::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
@@ -80,12 +80,7 @@ impl Node {
         let table = self.partitions.table();
         let known = table.topic(topic);
         let Some(partition) = known.and_then(|topic| topic.partition(index)) else {
-            let is_elsewhere = known.is_some_and(|topic| {
-                let image = self.image();
-                let is_there = |index| image.topic_by_id(topic.id).is_some_and(|topic| topic.partition(index).is_some());
-                PartitionIndex::new(index).is_some_and(is_there)
-            });
-            return Marked::Done(if is_elsewhere { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition });
+            return Marked::Done(self.not_here(known, index));
         };
         if topic == OFFSETS_TOPIC {
             // Offsets count from the marker on, so it goes through the coordinator that has staged them.
