@@ -48,9 +48,16 @@ fn consumers_get_no_empty_batch_where_an_epoch_of_a_compacted_log_begins() {
     write(&node, "c:9", "5000");
     ok(&node, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
     until("it is compacted", LONG, || (ok(&node, &["consume", "t", "-e"], b"") == b"0\n5\n8\n9\n").then_some(()));
-    let mut raw = Raw::connect(node.address()).unwrap();
-    for (from, bytes_max) in (0..10).flat_map(|from| [(from, 1), (from, 1 << 20)]) {
-        let expected: Vec<_> = [0, 5, 8, 9].into_iter().filter(|offset| from <= *offset).map(|offset| (offset, 1)).collect();
-        assert_eq!(fetched(&mut raw, from, bytes_max), expected, "from {from} by {bytes_max}");
-    }
+    let check = |node: &Node| {
+        let mut raw = Raw::connect(node.address()).unwrap();
+        for (from, bytes_max) in (0..10).flat_map(|from| [(from, 1), (from, 1 << 20)]) {
+            let expected: Vec<_> = [0, 5, 8, 9].into_iter().filter(|offset| from <= *offset).map(|offset| (offset, 1)).collect();
+            assert_eq!(fetched(&mut raw, from, bytes_max), expected, "from {from} by {bytes_max}");
+        }
+    };
+    check(&node);
+    // They stay when nothing is compacted any more.
+    ok(&node, &["topic", "config", "set", "t", "cleanup.policy=delete"], b"");
+    node.stop();
+    check(&open());
 }

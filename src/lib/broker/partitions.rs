@@ -504,13 +504,14 @@ impl Partitions {
         // What is noted of logs that are closed already would be nothing, and take the place of what is noted here.
         self.notes.close();
         let table = self.table();
-        let (mut recovery, mut starts, mut marks) = (Offsets::new(), Offsets::new(), Offsets::new());
+        let (mut recovery, mut starts, mut marks, mut cleaned) = (Offsets::new(), Offsets::new(), Offsets::new(), Offsets::new());
         let mut closed = Ok(());
         for partition in table.partitions() {
             let high_watermark = partition.high_watermark();
             let Some(log) = partition.take_log() else { continue };
             // The active segment is not vouched for: the next run changes its files when it closes it.
             let (sealed_end, start) = (log.active_base(), log.start());
+            cleaned.insert(partition.tp().clone(), log.cleaned_to());
             if log.is_poisoned() {
                 // It may have failed since the last look.
                 self.folder.distrust();
@@ -524,7 +525,7 @@ impl Partitions {
         closed?;
         // The recovery points vouch for what lies below them, so the disk comes first.
         self.folder.sync()?;
-        self.notes.write_last(&recovery, &starts, &marks)?;
+        self.notes.write_last(&recovery, &starts, &marks, cleaned)?;
         self.folder.mark_clean()?;
         Ok(())
     }

@@ -174,8 +174,9 @@ impl<'a> Cleaner<'a> {
             self.bare.insert(header.base_offset);
         }
         match self.horizon(&header) {
-            Horizon::Passed => self.keep_last(&header, out),
-            Horizon::Ahead => out.extend_from_slice(batch.bytes()),
+            Horizon::Passed if self.rules.last != Some(header.last_offset()) => self.keep_last(&header, out),
+            // The last batch stays in any case, and some clients fail at a marker without its record.
+            Horizon::Passed | Horizon::Ahead => out.extend_from_slice(batch.bytes()),
             Horizon::New(horizon) => {
                 let unpacked = batch.unpack(usize::MAX)?;
                 out.extend(rebuild(&unpacked, header.attributes, Some(horizon), |_, _| true)?);
@@ -475,7 +476,9 @@ mod tests {
         assert_eq!(show(&second), "1-1[marker]");
         assert!(BatchView::first(&second).expect("a batch").header().attributes.has_delete_horizon());
         assert_eq!(clean(&second, aborted.clone()), second);
-        assert_eq!(show(&clean(&second, CleanRules { now: WallMs(NOW.0 + RETENTION), ..aborted })), "");
+        let late = CleanRules { now: WallMs(NOW.0 + RETENTION), ..aborted };
+        assert_eq!(clean(&second, CleanRules { last: Some(1), ..late.clone() }), second, "the last batch stays whole");
+        assert_eq!(show(&clean(&second, late)), "");
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub struct ReadBounds {
     /// Whether the first batch comes even if it is larger.
     pub first_batch_always: bool,
     /// Compaction leaves an empty batch where a leader epoch begins, which is for replicas: Kafka has none, kafka-go panics at two in a row,
-    /// aiokafka and kafka-python fail at a marker without a record. So what a consumer gets of a compacted topic ends where an epoch does, and
+    /// aiokafka and kafka-python fail at a marker without a record. So what a consumer gets of a log that is, or was, compacted ends where an epoch does, and
     /// begins behind empty batches; the last of all is given, for its offsets.
     pub is_for_consumer: bool,
     /// From [`ReadFrom::Memory`], a long read that `bytes_max` ends amid what lies on the disk alone may end at the last index entry before.
@@ -99,7 +99,7 @@ impl Log {
         }
         let Some((mut i, mut first)) = self.first_batch(from..upper, source)? else { return none(false) };
         let mut until = upper;
-        if bounds.is_for_consumer && self.config.topic.compact {
+        if bounds.is_for_consumer && (self.config.topic.compact || from < self.cleaned_to) {
             (i, first) = self.behind_empty((i, first), upper, source)?;
             from = from.max(first.base);
             until = self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));

@@ -111,7 +111,10 @@ impl Notes {
         }
         self.folder.write_checkpoint(Checkpoint::RecoveryPoint, &offsets_of(table, Log::sealed_end))?;
         self.write_marks_under(state, table)?;
-        let mut cleaned = offsets_of(table, Log::cleaned_to);
+        self.write_cleaned(offsets_of(table, Log::cleaned_to))
+    }
+
+    fn write_cleaned(&self, mut cleaned: Offsets) -> Result<(), FolderError> {
         cleaned.retain(|_, to| Offset::ZERO < *to);
         self.folder.write_checkpoint(Checkpoint::Cleaned, &cleaned)
     }
@@ -158,10 +161,11 @@ impl Notes {
     }
 
     /// Notes all logs, as they were closed. What the recovery points vouch for is on the disk.
-    pub(super) fn write_last(&self, recovery: &Offsets, starts: &Offsets, marks: &Offsets) -> Result<(), FolderError> {
+    pub(super) fn write_last(&self, recovery: &Offsets, starts: &Offsets, marks: &Offsets, cleaned: Offsets) -> Result<(), FolderError> {
         self.folder.write_checkpoint(Checkpoint::RecoveryPoint, recovery)?;
         self.folder.write_checkpoint(Checkpoint::LogStart, starts)?;
-        self.folder.write_checkpoint(Checkpoint::HighWatermark, marks)
+        self.folder.write_checkpoint(Checkpoint::HighWatermark, marks)?;
+        self.write_cleaned(cleaned)
     }
 }
 
