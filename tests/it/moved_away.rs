@@ -1,5 +1,10 @@
-//! What a node says of a partition that was moved to another: whoever asks, or waits there, is sent on.
+//! What a node says of a partition that was moved to another, or may have been: whoever asks, or waits there, is sent on.
 
+use std::ops::Range;
+
+use klog::broker::Node;
+use klog::replica::Outcome;
+use klog::wire::api::k00_produce as k00;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
 use klog::wire::api::k15_describe_groups::DescribeGroupsRequest;
@@ -8,43 +13,86 @@ use klog::wire::api::k21_delete_records as k21;
 use klog::wire::api::k23_offset_for_leader_epoch as k23;
 use klog::wire::api::k45_alter_partition_reassignments as k45;
 use klog::wire::api::k61_describe_producers as k61;
+use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 
 use crate::raw::Raw;
+use crate::replication::{PATIENT, batch, block};
 use crate::support::{LONG, until};
 use crate::trio::Nodes;
 
+const TOPIC: &str = "away";
 const OFFSETS: &str = "__consumer_offsets";
+const JOINS_WAIT: &str = "group.initial.rebalance.delay.ms=600000";
 
 fn connect(nodes: &Nodes, number: i32) -> Raw {
     Raw::connect(&nodes.server(number).address().to_string()).unwrap()
 }
 
-/// Leaves the first partitions of a topic on that node alone.
-fn move_to(conn: &mut Raw, name: &str, partitions_count: i32, number: i32) {
-    let partitions = (0..partitions_count).map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![number]) });
+/// Leaves partitions on that node alone.
+fn move_to(conn: &mut Raw, name: &str, partitions: Range<i32>, number: i32) {
+    let partitions = partitions.map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![number]) });
     let topics = vec![k45::RequestTopic { name: name.into(), partitions: partitions.collect() }];
     let moved = conn.call(0, &k45::AlterPartitionReassignmentsRequest { topics, ..Default::default() });
     assert!(moved.error_code == 0 && moved.responses[0].partitions.iter().all(|partition| partition.error_code == 0), "{moved:?}");
+}
+
+/// A topic with these replicas for its partitions, known to all nodes.
+async fn create(nodes: &Nodes, replicas: &[&[i32]]) {
+    let assignments =
+        (0..).zip(replicas).map(|(partition_index, ids)| k19::RequestAssignment { partition_index, broker_ids: ids.to_vec() });
+    let topic = k19::RequestTopic { name: TOPIC.into(), num_partitions: -1, replication_factor: -1, ..Default::default() };
+    let topics = vec![k19::RequestTopic { assignments: assignments.collect(), ..topic }];
+    assert_eq!(nodes.ask(1, 5, &k19::CreateTopicsRequest { topics, ..Default::default() }).await.topics[0].error_code, 0);
+    for number in nodes.running() {
+        nodes.until(number, "it knows the topic", |node| node.image().topic(TOPIC).is_some()).await;
+    }
+}
+
+fn coordinator(conn: &mut Raw, group: &str) -> i32 {
+    let request = FindCoordinatorRequest { key: group.into(), ..Default::default() };
+    until("a coordinator", LONG, || Some(conn.call(2, &request)).filter(|found| found.error_code == 0)).node_id
+}
+
+/// A member that waits for the answer to its JoinGroup.
+fn joining(nodes: &Nodes, number: i32, group: &str) -> Raw {
+    let (mut conn, mut member) = (connect(nodes, number), connect(nodes, number));
+    let mut state = || conn.call(4, &DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() }).groups.remove(0);
+    until("the coordinator has loaded", LONG, || (state().error_code == 0).then_some(()));
+    let join = JoinGroupRequest {
+        group_id: group.into(),
+        session_timeout_ms: 600_000,
+        rebalance_timeout_ms: 600_000,
+        protocol_type: "consumer".into(),
+        protocols: vec![RequestProtocol { name: "range".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    member.send(3, &join).unwrap();
+    until("the member waits", LONG, || (state().members.len() == 1).then_some(()));
+    member
+}
+
+fn is_sent_on(mut member: Raw) {
+    let (_, answer) = member.read::<JoinGroupRequest>(3).unwrap().unwrap();
+    assert_eq!(ErrorCode::from(answer.error_code), ErrorCode::NotCoordinator);
 }
 
 /// Told of an unknown partition, Java's admin client asks the same node until its time is over.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_no_replica_says_that_another_leads() {
     let nodes = Nodes::start(2, &[]).await;
-    let name = || "away".to_owned();
-    let assignments = vec![k19::RequestAssignment { partition_index: 0, broker_ids: vec![2] }];
-    let topics = vec![k19::RequestTopic { name: name(), num_partitions: -1, replication_factor: -1, assignments, configs: Vec::new() }];
+    create(&nodes, &[&[2]]).await;
     let mut conn = connect(&nodes, 1);
-    assert_eq!(conn.call(5, &k19::CreateTopicsRequest { topics, ..Default::default() }).topics[0].error_code, 0);
-    nodes.until(1, "it knows the topic", |node| node.partitions.table().topic("away").is_some()).await;
     for (partition, expected) in [(0, ErrorCode::NotLeaderOrFollower), (1, ErrorCode::UnknownTopicOrPartition)] {
-        let topics =
-            vec![k21::RequestTopic { name: name(), partitions: vec![k21::RequestPartition { partition_index: partition, offset: 0 }] }];
+        let topics = vec![k21::RequestTopic {
+            name: TOPIC.into(),
+            partitions: vec![k21::RequestPartition { partition_index: partition, offset: 0 }],
+        }];
         let deleted = conn.call(2, &k21::DeleteRecordsRequest { topics, timeout_ms: 0 }).topics[0].partitions[0].error_code;
-        let topics = vec![k23::RequestTopic { topic: name(), partitions: vec![k23::RequestPartition { partition, ..Default::default() }] }];
+        let topics =
+            vec![k23::RequestTopic { topic: TOPIC.into(), partitions: vec![k23::RequestPartition { partition, ..Default::default() }] }];
         let ended = conn.call(4, &k23::OffsetForLeaderEpochRequest { topics, ..Default::default() }).topics[0].partitions[0].error_code;
-        let topics = vec![k61::RequestTopic { name: name(), partition_indexes: vec![partition] }];
+        let topics = vec![k61::RequestTopic { name: TOPIC.into(), partition_indexes: vec![partition] }];
         let described = conn.call(0, &k61::DescribeProducersRequest { topics }).topics[0].partitions[0].error_code;
         assert_eq!([deleted, ended, described].map(ErrorCode::from), [expected; 3]);
     }
@@ -54,36 +102,65 @@ async fn who_has_no_replica_says_that_another_leads() {
 /// The lead and the replica go in one step. Of many partitions, so that the last goes well after the node has heard of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_waits_at_a_coordinator_that_is_moved_away_is_told() {
-    let settings = ["offsets.topic.num.partitions=50", "group.initial.rebalance.delay.ms=600000", "broker.session.timeout.ms=600000"];
+    let settings = ["offsets.topic.num.partitions=50", JOINS_WAIT, PATIENT[0]];
     let nodes = Nodes::start(2, &settings).await;
     let mut conn = connect(&nodes, 1);
-    let mut coordinator = |group: &String| {
-        let request = FindCoordinatorRequest { key: group.clone(), ..Default::default() };
-        until("a coordinator", LONG, || Some(conn.call(2, &request)).filter(|found| found.error_code == 0)).node_id
-    };
-    let groups: Vec<String> = (0..50).map(|number| format!("g{number}")).filter(|group| coordinator(group) == 1).collect();
+    let groups: Vec<String> = (0..50).map(|number| format!("g{number}")).filter(|group| coordinator(&mut conn, group) == 1).collect();
     assert!(!groups.is_empty());
-    let wait = |group: &String| {
-        let mut state = || conn.call(4, &DescribeGroupsRequest { groups: vec![group.clone()], ..Default::default() }).groups.remove(0);
-        until("the coordinator has loaded", LONG, || (state().error_code == 0).then_some(()));
-        let join = JoinGroupRequest {
-            group_id: group.clone(),
-            session_timeout_ms: 600_000,
-            rebalance_timeout_ms: 600_000,
-            protocol_type: "consumer".into(),
-            protocols: vec![RequestProtocol { name: "range".into(), ..Default::default() }],
-            ..Default::default()
-        };
-        let mut member = connect(&nodes, 1);
-        member.send(3, &join).unwrap();
-        until("the member waits", LONG, || (state().members.len() == 1).then_some(()));
-        member
-    };
-    let members: Vec<Raw> = groups.iter().map(wait).collect();
-    move_to(&mut conn, OFFSETS, 50, 2);
-    for mut member in members {
-        let (_, answer) = member.read::<JoinGroupRequest>(3).unwrap().unwrap();
-        assert_eq!(ErrorCode::from(answer.error_code), ErrorCode::NotCoordinator);
+    let members: Vec<Raw> = groups.iter().map(|group| joining(&nodes, 1, group)).collect();
+    move_to(&mut conn, OFFSETS, 0..50, 2);
+    members.into_iter().for_each(is_sent_on);
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_waits_at_a_coordinator_that_is_cut_off_is_told() {
+    let settings = ["offsets.topic.num.partitions=1", JOINS_WAIT, "broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"];
+    let nodes = Nodes::start(3, &settings).await;
+    let number = coordinator(&mut connect(&nodes, 1), "g");
+    let member = joining(&nodes, number, "g");
+    block(&nodes, number, &nodes.running().into_iter().filter(|other| *other != number).collect::<Vec<_>>());
+    is_sent_on(member);
+    nodes.heal(number);
+    nodes.stop_all().await;
+}
+
+/// One request waits for a silent follower in two partitions, and in a third it does not. They leave the node, the last of the request first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_to_several_partitions_is_told_of_each_what_became_of_it() {
+    let nodes = Nodes::start(3, &PATIENT).await;
+    let controller = nodes.controller().await;
+    let [leading, silent] = [1, 2].map(|step| (controller + step - 1) % 3 + 1);
+    create(&nodes, &[&[leading, silent], &[leading, silent], &[leading, controller]]).await;
+    block(&nodes, leading, &[silent]);
+    let data = (0..3).map(|index| k00::RequestPartitionData { index, records: Records::Here(batch(&["a".into()])) });
+    let topic_data = vec![k00::RequestTopicData { name: TOPIC.into(), partition_data: data.collect(), ..Default::default() }];
+    let mut producer = connect(&nodes, leading);
+    producer.send(9, &k00::ProduceRequest { acks: -1, timeout_ms: 600_000, topic_data, ..Default::default() }).unwrap();
+    let here = |node: &Node, index| node.partitions.table().topic(TOPIC).and_then(|topic| topic.partition(index).cloned());
+    nodes.until(leading, "the third is committed", |node| here(node, 2).is_some_and(|third| third.high_watermark().get() == 1)).await;
+    for (index, to) in [(2, controller), (1, silent), (0, silent)] {
+        move_to(&mut connect(&nodes, controller), TOPIC, index..index + 1, to);
+        nodes.until(leading, "it has left", |node| here(node, index).is_none()).await;
     }
+    let (_, answer) = producer.read::<k00::ProduceRequest>(9).unwrap().unwrap();
+    let codes: Vec<ErrorCode> = answer.responses[0].partition_responses.iter().map(|partition| partition.error_code.into()).collect();
+    assert_eq!(codes, [ErrorCode::NotLeaderOrFollower, ErrorCode::NotLeaderOrFollower, ErrorCode::None]);
+    nodes.heal(leading);
+    nodes.stop_all().await;
+}
+
+/// As a marker does, or a write that waited for the disk first.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_begins_to_wait_for_a_partition_that_has_left_is_told() {
+    let nodes = Nodes::start(2, &PATIENT).await;
+    create(&nodes, &[&[1, 2]]).await;
+    let node = nodes.server(1).node();
+    let partition = node.partitions.table().topic(TOPIC).and_then(|topic| topic.partition(0).cloned()).unwrap();
+    let marks = partition.marks(None).unwrap();
+    move_to(&mut connect(&nodes, 1), TOPIC, 0..1, 2);
+    until("it has left", LONG, || partition.with_log(|_| ()).is_none().then_some(()));
+    let tick = node.clock().tick();
+    assert_eq!(partition.committed(marks.log_end.next(), marks.leader_epoch, tick, tick.plus_ms(10_000)).await, Outcome::LeaderChanged);
     nodes.stop_all().await;
 }

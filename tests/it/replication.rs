@@ -30,7 +30,7 @@ use crate::trio::{Nodes, id};
 
 const TOPIC: &str = "copied";
 /// Nobody is taken for dead, or for too slow, because the machine stood still: only whose process ended is.
-const PATIENT: [&str; 2] = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
+pub const PATIENT: [&str; 2] = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
 
 /// One partition for all groups, where a commit waits for its replicas as long as it takes.
 const COORDINATOR: [&str; 2] = ["offsets.topic.num.partitions=1", "offsets.commit.timeout.ms=60000"];
@@ -85,7 +85,7 @@ async fn all_alike(nodes: &Nodes, name: &str) -> i64 {
     want
 }
 
-fn batch(values: &[String]) -> Bytes {
+pub fn batch(values: &[String]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for value in values {
         builder.append(1, None, Some(value.as_bytes()), &[]).unwrap();
@@ -165,7 +165,7 @@ async fn pretend(nodes: &Nodes, number: i32, name: &str, replica: i32, from: i64
 }
 
 /// Holds back everything between two nodes, or lets it go on.
-fn block(nodes: &Nodes, number: i32, from: &[i32]) {
+pub fn block(nodes: &Nodes, number: i32, from: &[i32]) {
     let request = FaultsRequest { blocked: from.to_vec(), ..FaultsRequest::default() };
     nodes.server(number).node().peers.faults().set(&request);
 }

@@ -7,9 +7,14 @@ use std::time::{Duration, Instant};
 use klog::client::{Client, ClientConfig, ClientError, Consumer, Event, NewRecord, Position, Producer};
 use klog::txn::{Ending, TxnState};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestTopic};
+use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::wire::api::k24_add_partitions_to_txn as k24;
+use klog::wire::api::k26_end_txn::EndTxnRequest;
 
-use crate::support::LONG;
+use crate::raw::Raw;
+use crate::replication::{PATIENT, block};
+use crate::support::{LONG, until};
 use crate::trio::Nodes;
 
 const TOPIC: &str = "whole";
@@ -146,5 +151,50 @@ async fn a_coordinator_that_dies_leaves_every_transaction_whole() {
         assert_eq!(all.contains(&number), committed, "transaction {number}: {seen:?}");
     }
     drop(producer);
+    nodes.stop_all().await;
+}
+
+/// A node may take ten seconds to answer another. That is not waited out once it is fenced.
+#[tokio::test(flavor = "multi_thread")]
+async fn markers_go_to_the_next_leader_as_soon_as_there_is_one() {
+    let alone = ["transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=3"];
+    let mut nodes = Nodes::start(3, &[&PATIENT[..], &alone].concat()).await;
+    let controller = nodes.controller().await;
+    let [coordinating, silent] = [1, 2].map(|step| (controller + step - 1) % 3 + 1);
+    let assignments = vec![RequestAssignment { partition_index: 0, broker_ids: vec![silent, controller] }];
+    let topics = vec![RequestTopic { name: TOPIC.into(), num_partitions: -1, replication_factor: -1, assignments, configs: Vec::new() }];
+    assert_eq!(nodes.ask(controller, 5, &CreateTopicsRequest { topics, ..Default::default() }).await.topics[0].error_code, 0);
+    let mut id = String::from("t");
+    while coordinator(&nodes, &id).await != coordinating {
+        id.push('1');
+    }
+    let mut conn = Raw::connect(&nodes.server(coordinating).address().to_string()).unwrap();
+    let init = InitProducerIdRequest { transactional_id: Some(id.clone()), transaction_timeout_ms: 600_000, ..Default::default() };
+    let by = until("a producer id", LONG, || Some(conn.call(4, &init)).filter(|answer| answer.error_code == 0));
+    let (producer_id, producer_epoch) = (by.producer_id, by.producer_epoch);
+    let mut commit = || {
+        let add = k24::AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: id.clone(),
+            v3_and_below_producer_id: producer_id,
+            v3_and_below_producer_epoch: producer_epoch,
+            v3_and_below_topics: vec![k24::RequestTopic { name: TOPIC.into(), partitions: vec![0] }],
+            ..Default::default()
+        };
+        let mut is_added = || conn.call(3, &add).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0;
+        until("the partition is in", LONG, || is_added().then_some(()));
+        assert_eq!(
+            conn.call(3, &EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed: true }).error_code,
+            0
+        );
+    };
+    // The first one makes the connection on which the second waits.
+    commit();
+    is_at_least(&nodes, coordinating, &id, TxnState::Complete(Ending::Commit)).await;
+    block(&nodes, coordinating, &[silent]);
+    let began = Instant::now();
+    commit();
+    nodes.kill(silent);
+    is_at_least(&nodes, coordinating, &id, TxnState::Complete(Ending::Commit)).await;
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     nodes.stop_all().await;
 }

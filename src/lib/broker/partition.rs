@@ -326,21 +326,26 @@ impl Partition {
     }
 
     /// Waits until everything below `upto` is committed under the leadership in which it was seen in the log, no longer than until `deadline`.
-    pub async fn committed(&self, upto: Offset, epoch: LeaderEpoch, tick: Tick, deadline: Tick) -> Outcome {
+    /// The wait begins with this call: what comes of it is kept for whenever it is looked at.
+    pub fn committed(&self, upto: Offset, epoch: LeaderEpoch, tick: Tick, deadline: Tick) -> impl Future<Output = Outcome> {
         let (sender, mut receiver) = oneshot::channel();
-        {
-            let mut state = self.lock();
-            state.tickets += 1;
-            let ticket = Ticket(state.tickets);
-            state.producers.insert(ticket, sender);
-            state.step(tick, Event::Await { ticket, upto, epoch, deadline });
+        let mut state = self.lock();
+        state.tickets += 1;
+        let ticket = Ticket(state.tickets);
+        state.producers.insert(ticket, sender);
+        state.step(tick, Event::Await { ticket, upto, epoch, deadline });
+        if state.log.is_none() {
+            // It has left this node, and nothing more will be committed here, nor heard of its leader.
+            state.producers.remove(&ticket);
         }
-        let patience = std::time::Duration::from_millis(deadline.ms_since(tick));
-        if let Ok(outcome) = tokio::time::timeout(patience, &mut receiver).await {
-            return outcome.unwrap_or(Outcome::LeaderChanged);
+        let until = tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
+        async move {
+            if let Ok(outcome) = tokio::time::timeout_at(until, &mut receiver).await {
+                return outcome.unwrap_or(Outcome::LeaderChanged);
+            }
+            self.lock().step(deadline, Event::Timer);
+            receiver.await.unwrap_or(Outcome::LeaderChanged)
         }
-        self.lock().step(deadline, Event::Timer);
-        receiver.await.unwrap_or(Outcome::LeaderChanged)
     }
 
     /// Where a reader finds what it asks for.

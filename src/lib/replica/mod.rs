@@ -435,7 +435,7 @@ impl Replica {
             Event::Assigned(assignment) => self.assigned(now, assignment, out),
             Event::Rules(rules) => {
                 self.rules = rules;
-                self.advance(now, out);
+                self.isr_changed(now, out);
             }
             Event::Appended { end } => {
                 assert!(self.log_end <= end, "a log that is appended to does not shrink");
@@ -497,7 +497,7 @@ impl Replica {
         self.isr_changed(now, out);
     }
 
-    /// What follows from another ISR, whoever told of it.
+    /// What follows from another ISR, whoever told of it, or from another least size of it.
     fn isr_changed(&mut self, now: Tick, out: &mut Vec<Effect>) {
         if self.is_leader() && self.in_sync() < self.required() {
             // The mark rests now, and nobody can say for how long.

@@ -97,6 +97,13 @@ impl<S: Sort> Coordinator<S> {
         }
     }
 
+    /// Has who waits look for another coordinator, though this one may go on later. To it they have hung up.
+    pub(super) fn send_away(&self) {
+        if let Ok(mut state) = self.lock() {
+            state.waiting.values_mut().for_each(|sender| (*sender, _) = oneshot::channel());
+        }
+    }
+
     /// Waits until the log is read.
     pub async fn loaded(&self) -> Result<(), Unavailable> {
         let notified = self.has_loaded.notified();

@@ -117,10 +117,12 @@ impl<S: Sort> Coordinators<S> {
         partitions.iter().flatten().filter_map(|partition| self.over(node, partition).ok()).collect()
     }
 
-    /// Ends the coordinators whose partitions are led elsewhere by now, or here anew.
+    /// Ends the coordinators whose partitions are led elsewhere by now, or here anew. Those of a node that is cut off stay, and keep nobody
+    /// waiting: there may be others by now.
     fn retire(&self) {
         let gone: Vec<_> = self.open().extract_if(.., |_, known| !known.log.is_lasting()).collect();
         gone.iter().for_each(|(_, coordinator)| coordinator.retire());
+        self.all().iter().filter(|known| !known.log.is_present()).for_each(|known| known.send_away());
     }
 
     /// A coordinator that could not load is made anew by the next request.

@@ -423,27 +423,28 @@ fn answer_of(written: &Written) -> ResponsePartitionResponse {
 /// Waits for the disk and for the other replicas.
 async fn finish(cx: Arc<Context>, Terms { acks, deadline, .. }: Terms, mut progress: Progress) -> Answer<ProduceResponse> {
     let waiting = std::mem::take(&mut progress.waiting);
-    let flush = |Waiting { on, written, .. }: &Waiting| {
-        written.needs_flush.then(|| cx.node.flushes.begin(on, written.end(), cx.node.clock().wall()))
-    };
-    let flushes: Vec<_> = waiting.iter().map(flush).collect();
-    for (Waiting { place, on, written }, flush) in waiting.into_iter().zip(flushes) {
+    // All waits begin now: a batch that is committed stays so, though its leader changes while another partition is waited for.
+    let begun = waiting.iter().map(|Waiting { on, written, .. }| {
+        let flush = written.needs_flush.then(|| cx.node.flushes.begin(on, written.end(), cx.node.clock().wall()));
+        (flush, (acks == Acks::All).then(|| on.committed(written.end(), written.epoch, cx.node.clock().tick(), deadline)))
+    });
+    let begun: Vec<_> = begun.collect();
+    for (Waiting { place, on, .. }, (flush, committed)) in waiting.iter().zip(begun) {
         let mut code = ErrorCode::None;
-        let (end, epoch) = (written.end(), written.epoch);
         if let Some(flush) = flush
             && !flush.succeeds().await
         {
             code = ErrorCode::KafkaStorageError;
         }
-        if acks == Acks::All && code == ErrorCode::None {
-            code = to_wire::outcome(on.committed(end, epoch, cx.node.clock().tick(), deadline).await);
+        if let Some(committed) = committed.filter(|_| code == ErrorCode::None) {
+            code = to_wire::outcome(committed.await);
         }
         if code.is_error() {
             let mut answer = refused(code);
             if let Some((leader, epoch)) = on.leader().filter(|_| code == ErrorCode::NotLeaderOrFollower) {
                 answer.current_leader = ResponseCurrentLeader { leader_id: leader.get(), leader_epoch: epoch.get() };
             }
-            progress.answer(place, answer);
+            progress.answer(*place, answer);
         }
     }
     progress.into_answer(&cx)

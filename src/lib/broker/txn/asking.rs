@@ -2,7 +2,6 @@
 //! each other; must never know which partition may be in.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::client::peer::Lane;
 use crate::txn::{Ask, Producer, Protocol, Replied, TxnError};
@@ -15,8 +14,6 @@ use crate::wire::error::ErrorCode;
 use super::super::node::Node;
 use super::super::to_wire;
 
-/// How long a coordinator may take to answer another node.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// The version of AddPartitionsToTxn in which nodes ask each other.
 const VERSION: i16 = 5;
 
@@ -106,8 +103,8 @@ async fn ask_all(node: Arc<Node>, coordinator: BrokerId) {
     while let Some(questions) = node.transactions.joining.take(coordinator) {
         let (transactions, waiting): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
         let request = AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() };
-        let asked = tokio::time::timeout(ANSWER_MAX, node.peers.call(coordinator, Lane::Transactions, VERSION, &request)).await;
-        let answers = asked.ok().and_then(Result::ok).map(|response| response.results_by_transaction).unwrap_or_default();
+        let asked = node.ask_leader(coordinator, Lane::Transactions, VERSION, &request).await;
+        let answers = asked.map(|response| response.results_by_transaction).unwrap_or_default();
         let mut answers = answers.into_iter();
         for (asked, waiter) in request.transactions.iter().zip(waiting) {
             // Nodes answer in the order of the request. Whoever gave up waiting does not mind.

@@ -9,10 +9,13 @@ mod verify;
 mod write_markers;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use crate::client::peer::Lane;
 use crate::config::BrokerConfig;
 use crate::txn::{Ask, Event, Now, Reply, Transactions, TxnRules};
 use crate::types::{BrokerId, Clock as _, Tick, TransactionalId};
+use crate::wire::api::Request;
 use crate::wire::api::k24_add_partitions_to_txn::{RequestTransaction, ResponseResultsByTransaction};
 use crate::wire::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
 
@@ -25,6 +28,8 @@ pub use asking::{InTxn, partitions_of, producer_of};
 
 /// Kafka's name of the topic that holds transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// How long another node may take to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// The transaction coordinators of one node, and what it tells and asks other nodes.
 #[derive(Default)]
@@ -57,6 +62,15 @@ impl Node {
             coordinator.read(&mut read).await?;
         }
         Ok(())
+    }
+
+    /// Asks another node about what it leads. `None` without an answer in time, and as soon as that node is fenced: others lead by then.
+    async fn ask_leader<R: Request>(&self, to: BrokerId, lane: Lane, version: i16, request: &R) -> Option<R::Response> {
+        let mut seen = self.metadata.watch();
+        tokio::select! {
+            answer = tokio::time::timeout(ANSWER_MAX, self.peers.call(to, lane, version, request)) => answer.ok()?.ok(),
+            _ = seen.wait_for(|seen| seen.image.broker(to).is_none_or(|broker| broker.fenced)) => None,
+        }
     }
 
     /// The node that coordinates a transactional id, as far as this one knows.

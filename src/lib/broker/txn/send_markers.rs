@@ -19,8 +19,6 @@ use super::coordinator::OfTransactions;
 /// How long is waited before partitions that could not be told are told again, at first and at last.
 const AGAIN_FIRST: Duration = Duration::from_millis(10);
 const AGAIN_LAST: Duration = Duration::from_millis(500);
-/// How long a node may take to answer. A paused one is asked again: a marker that is there already is not written twice.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// The version of WriteTxnMarkers that tells how the client ends its transactions.
 const VERSION: i16 = 2;
 
@@ -131,8 +129,9 @@ async fn send_all(node: Arc<Node>, to: BrokerId) {
     while let Some(questions) = node.transactions.markers.take(to) {
         let (markers, waiting): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
         let request = WriteTxnMarkersRequest { markers };
-        let asked = tokio::time::timeout(ANSWER_MAX, node.peers.call(to, Lane::Markers, VERSION, &request)).await;
-        let mut answers = asked.ok().and_then(Result::ok).map(|response| response.markers).unwrap_or_default().into_iter();
+        // Without an answer they are sent again: a marker that is there already is not written twice.
+        let asked = node.ask_leader(to, Lane::Markers, VERSION, &request).await;
+        let mut answers = asked.map(|response| response.markers).unwrap_or_default().into_iter();
         for (waiter, asked) in waiting.into_iter().zip(&request.markers) {
             // Markers are answered in their order. Whoever gave up waiting does not mind.
             let _ = waiter.send(answers.next().filter(|answer| answer.producer_id == asked.producer_id));
