@@ -174,8 +174,8 @@ impl<'a> Cleaner<'a> {
             self.bare.insert(header.base_offset);
         }
         match self.horizon(&header) {
-            Horizon::Passed if self.rules.last != Some(header.last_offset()) => self.keep_last(&header, out),
-            // The last batch stays in any case, and some clients fail at a marker without its record.
+            Horizon::Passed if !self.must_stay(&header) => (),
+            // Kafka leaves the header alone, at which aiokafka and kafka-python fail. The record has 17 bytes.
             Horizon::Passed | Horizon::Ahead => out.extend_from_slice(batch.bytes()),
             Horizon::New(horizon) => {
                 let unpacked = batch.unpack(usize::MAX)?;
@@ -235,15 +235,20 @@ impl<'a> Cleaner<'a> {
         }
     }
 
-    /// The header alone of a batch that lost all its records, where a producer's sequence or the log's end hangs on it, or where an epoch begins: a
-    /// copy of the log knows that by its batches alone, and would tell a leader of before to keep what was never committed.
-    fn keep_last(&self, header: &BatchHeader, out: &mut Vec<u8>) {
+    /// Whether a producer's sequence or the log's end hangs on this batch, or an epoch begins with it: a copy of the log knows that by its batches
+    /// alone, and would tell a leader of before to keep what was never committed.
+    fn must_stay(&self, header: &BatchHeader) -> bool {
         let of_producer = match self.rules.last_of_producers.get(&header.producer_id) {
             Some(LastOfProducer::Records { last }) => *last == header.last_offset(),
             Some(LastOfProducer::Marker { epoch }) => header.attributes.is_control() && *epoch == header.producer_epoch,
             None => false,
         };
-        if !of_producer && self.rules.last != Some(header.last_offset()) && header.leader_epoch <= self.epoch {
+        of_producer || self.rules.last == Some(header.last_offset()) || self.epoch < header.leader_epoch
+    }
+
+    /// The header alone of a batch that lost all its records, where it must stay.
+    fn keep_last(&self, header: &BatchHeader, out: &mut Vec<u8>) {
+        if !self.must_stay(header) {
             return;
         }
         let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -478,6 +483,8 @@ mod tests {
         assert_eq!(clean(&second, aborted.clone()), second);
         let late = CleanRules { now: WallMs(NOW.0 + RETENTION), ..aborted };
         assert_eq!(clean(&second, CleanRules { last: Some(1), ..late.clone() }), second, "the last batch stays whole");
+        let last_of_producers = [(3, LastOfProducer::Marker { epoch: 0 })].into();
+        assert_eq!(clean(&second, CleanRules { last_of_producers, ..late.clone() }), second, "so does a producer's last marker");
         assert_eq!(show(&clean(&second, late)), "");
     }
 
