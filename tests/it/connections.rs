@@ -131,8 +131,11 @@ fn there_are_as_many_connections_as_there_may_be() {
 #[test]
 fn a_limit_of_one_connection_can_be_taken_back() {
     let node = Node::start();
-    ok(&node, &["config", "set", "max.connections=1"], b"");
-    ok(&node, &["config", "unset", "max.connections"], b"");
+    for brokers in [node.address().to_owned(), format!("localhost:{}", node.port())] {
+        for words in [["set", "max.connections=1"], ["unset", "max.connections"]] {
+            assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers, "config"]).args(words).assert().success();
+        }
+    }
     ok(&node, &["produce", "needs-two"], b"a line\n");
 }
 

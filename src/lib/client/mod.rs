@@ -385,8 +385,8 @@ impl Client {
         self.slot(target, lane, &address).connection(address, &self.shared.config).await
     }
 
-    /// A broker takes over the connection to the server of `bootstrap.servers` at its `address`: that saves a handshake and a login, and a
-    /// broker that allows one connection can still be told to allow more.
+    /// A broker takes over the connection to the server of `bootstrap.servers` at its `address`: that saves a handshake and a login. The
+    /// others of these are let go, for one may lead to it by another name: a broker that allows one connection can still be told to allow more.
     fn slot(&self, target: Target, lane: Lane, address: &str) -> Arc<Slot> {
         let mut slots = lock(&self.shared.slots);
         let place = (target, lane);
@@ -394,6 +394,9 @@ impl Client {
             return Arc::clone(slot);
         }
         let slot = slots.remove(&(Target::Seed(address.to_owned()), lane)).unwrap_or_default();
+        if matches!(place.0, Target::Broker(_)) {
+            slots.retain(|(target, _), _| matches!(target, Target::Broker(_)));
+        }
         Arc::clone(slots.entry(place).or_insert(slot))
     }
 
