@@ -14,6 +14,9 @@ use super::quorum::ControlError;
 use super::sessions::SessionError;
 use super::txn::InTxn;
 
+/// Of a partition that was taken from under a request. It may be deleted or on another node now: whoever looks for its leader finds out.
+const GONE: ErrorCode = ErrorCode::NotLeaderOrFollower;
+
 /// The code of the controller's refusal.
 pub fn refusal(refusal: &Refusal) -> ErrorCode {
     match refusal {
@@ -151,7 +154,7 @@ pub fn write(error: &WriteError) -> ErrorCode {
     match error {
         WriteError::Refused(error) => not_leading(error),
         WriteError::Append(error) => append(error),
-        WriteError::Gone => ErrorCode::UnknownTopicOrPartition,
+        WriteError::Gone => GONE,
     }
 }
 
@@ -181,7 +184,7 @@ pub fn read(error: &PartitionReadError) -> ErrorCode {
         PartitionReadError::Refused(error) => not_leading(error),
         PartitionReadError::Read(error) => log_read(error),
         PartitionReadError::EpochUnknown { .. } => ErrorCode::OffsetOutOfRange,
-        PartitionReadError::Gone => ErrorCode::UnknownTopicOrPartition,
+        PartitionReadError::Gone => GONE,
     }
 }
 
@@ -191,7 +194,7 @@ pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
         DeleteRecordsError::Refused(error) => not_leading(error),
         DeleteRecordsError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         DeleteRecordsError::Log(_) => ErrorCode::KafkaStorageError,
-        DeleteRecordsError::Gone => ErrorCode::UnknownTopicOrPartition,
+        DeleteRecordsError::Gone => GONE,
     }
 }
 
