@@ -320,9 +320,9 @@ fn up_on_a_running_cluster_does_what_is_asked_or_says_why_not() {
 
     let port: u16 = place.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().parse().unwrap();
     place.cluster(&format!("up -d --port {port}")).good();
-    place.cluster(&format!("up -d --port {}", port + 1)).bad(1, &["node 1", &port.to_string(), "klog cluster down dev"]);
+    place.cluster(&format!("up -d --port {}", port + 1)).bad(1, &["node 1", &port.to_string(), "klog cluster down first"]);
     fs::write(&file, format!("nodes: [{{id: 1, port: {}}}]\n", port + 1)).unwrap();
-    place.cluster(&format!("up -d -f {}", file.display())).bad(1, &["node 1", &port.to_string(), "klog cluster down dev"]);
+    place.cluster(&format!("up -d -f {}", file.display())).bad(1, &["node 1", &port.to_string(), "klog cluster down first"]);
 }
 
 #[test]

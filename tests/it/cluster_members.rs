@@ -401,6 +401,8 @@ fn a_hint_about_one_cluster_does_nothing_to_another() {
 
     place.cluster("kill 2 --name big").good();
     place.cluster("kill 2 --name big").bad(1, &["klog cluster start --name big 2 starts"]);
+    let path = place.clusters().join("big").display().to_string();
+    place.cluster(&format!("rm -y --name {path}")).bad(1, &[&format!("klog cluster down --name {path} stops it")]);
     place.cluster("kill 1").good();
     place.cluster("kill 1").bad(1, &["klog cluster start 1 starts"]);
 }

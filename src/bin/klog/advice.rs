@@ -1,4 +1,4 @@
-//! Commands that hints and warnings suggest, made to reach the local cluster that the command at hand is about. Without that, who follows one
+//! Commands that hints, notes and warnings suggest, made to reach the local cluster that the command at hand is about. Without that, who follows one
 //! would start, change or delete something in another. It must never know what is suggested, nor why.
 
 use std::sync::OnceLock;
@@ -28,7 +28,7 @@ pub fn is_about(home: &Home, typed: Option<&str>) {
 
 /// `text` with `--name` or `-b` in each command that would go elsewhere without.
 pub fn aimed(text: &str) -> String {
-    let Some(about) = ABOUT.get() else { return text.to_owned() };
+    let Some(about) = ABOUT.get().filter(|_| text.contains("klog ")) else { return text.to_owned() };
     let brokers = about.home.read().ok().flatten().map(|state| state.brokers());
     let brokers = brokers.filter(|brokers| session::usual_brokers().as_ref() != Some(brokers));
     with_flags(text, about.name.as_deref(), brokers.as_deref())

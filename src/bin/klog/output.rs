@@ -121,7 +121,7 @@ impl Talk {
 
     /// Something that went wrong and did not end the command. Never silenced.
     pub fn warn(&self, text: impl AsRef<str>) {
-        self.say(&advice::aimed(text.as_ref()));
+        self.say(text.as_ref());
     }
 
     /// What happens behind the scenes; only `-v` shows it.
@@ -134,7 +134,7 @@ impl Talk {
     fn say(&self, text: &str) {
         let _ = io::stdout().flush();
         // In one write, so that nobody else's comes between its parts.
-        let _ = io::stderr().write_all(format!("klog: {}\n", harmless(text)).as_bytes());
+        let _ = io::stderr().write_all(format!("klog: {}\n", harmless(&advice::aimed(text))).as_bytes());
     }
 
     /// Writes the one JSON object of this command. That of a dry run says so: whoever reads it later has not seen the flags.

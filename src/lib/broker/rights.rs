@@ -5,7 +5,7 @@ use crate::access::{AclOperation, Asker, Authorizer, CLUSTER_NAME, ResourceKind,
 use crate::config::{Scope, Settings, Value, key};
 use crate::wire::error::ErrorCode;
 
-use super::context::{ANONYMOUS, Context};
+use super::context::Context;
 use super::node::Node;
 use super::server::StartError;
 use super::to_wire;
@@ -85,7 +85,9 @@ pub fn authorizer_of(settings: &Settings, first_user: Option<&str>) -> Result<Op
     let user =
         |named: &str| named.strip_prefix(USER_PREFIX).map(str::to_owned).ok_or_else(|| StartError::NoUser { name: named.to_owned() });
     let mut super_users = named.map(user).collect::<Result<std::collections::BTreeSet<_>, _>>()?;
-    super_users.extend(first_user.map(str::to_owned));
+    // Nobody can be the first user where neither a login nor a certificate says who somebody is.
+    let knows_who = set("sasl.enabled.mechanisms").is_some() || set("ssl.client.auth").is_some_and(|asked| asked.trim() != "none");
+    super_users.extend(first_user.filter(|_| knows_who).map(str::to_owned));
     let open =
         key(Scope::Broker, OPEN).zip(set(OPEN)).is_some_and(|(key, text)| key.check(text).is_ok_and(|value| value == Value::Boolean(true)));
     Ok(Some(Authorizer { super_users, open }))
@@ -93,11 +95,8 @@ pub fn authorizer_of(settings: &Settings, first_user: Option<&str>) -> Result<Op
 
 /// Whether there is anybody who could give others rights. A cluster in which nobody may do anything would be of no use.
 pub fn check_somebody_may(node: &Node) -> Result<(), StartError> {
-    // Nobody can be the first user where neither a login nor a certificate says who somebody is.
-    let absent = node.config.first_user.as_ref().filter(|first| node.sasl.is_empty() && node.tls.is_none() && first.name != ANONYMOUS);
-    let is_absent = |user: &String| absent.is_some_and(|first| first.name == *user);
     let is_locked =
-        |authorizer: &Authorizer| authorizer.super_users.iter().all(is_absent) && !authorizer.open && node.image().access().acls.is_empty();
+        |authorizer: &Authorizer| authorizer.super_users.is_empty() && !authorizer.open && node.image().access().acls.is_empty();
     if node.authorizer.as_ref().is_some_and(is_locked) { Err(StartError::NobodyMay) } else { Ok(()) }
 }
 

@@ -29,7 +29,7 @@ pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     match ids.is_empty() {
         true => talk.note(format!("cluster '{name}' did not run")),
-        false => talk.note(format!("cluster '{name}': node {} stopped; the data stay until klog cluster rm {name}", list_of(ids))),
+        false => talk.note(format!("cluster '{name}': node {} stopped; the data stay until klog cluster rm", list_of(ids))),
     }
     Ok(())
 }

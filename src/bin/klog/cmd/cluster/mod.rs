@@ -123,8 +123,7 @@ fn unless_kept(error: anyhow::Error, home: &Home, up: &str) -> anyhow::Error {
     let keeps = |state: ClusterState| !state.settings.is_empty() || state.nodes.iter().any(|node| !node.settings.is_empty());
     match error.downcast::<Failure>() {
         Ok(failure) if failure.code == NOT_STARTED && home.read().ok().flatten().is_some_and(keeps) => {
-            let hint =
-                format!("if it is a setting that it does not take: klog cluster {up} --name {} --unset KEY takes it back", home.name());
+            let hint = format!("if it is a setting that it does not take: klog cluster {up} --unset KEY takes it back");
             failure.hint(hint).into()
         }
         Ok(failure) => failure.into(),
@@ -165,14 +164,12 @@ pub fn failure(error: ClusterError) -> Failure {
             Some(hint) => failed("wrong_state").hint(hint),
             None => failed("wrong_state"),
         },
-        ClusterError::Running { name, .. } => failed("running").hint(format!("klog cluster down --name {name} stops it")),
+        ClusterError::Running { .. } => failed("running").hint("klog cluster down stops it"),
         ClusterError::Busy { .. } => failed("busy"),
-        ClusterError::Different { name, .. } => failed("different").hint(format!(
-            "klog cluster up --name {name} takes it as it is, klog cluster add adds a node, klog cluster rm --name {name} removes it"
-        )),
-        ClusterError::PortKept { name, .. } => {
-            failed("port_kept").hint(format!("klog cluster down --name {name} first, then klog cluster up with the port"))
+        ClusterError::Different { .. } => {
+            failed("different").hint("klog cluster up takes it as it is, klog cluster add adds a node, klog cluster rm removes it")
         }
+        ClusterError::PortKept { .. } => failed("port_kept").hint("klog cluster down first, then klog cluster up with the port"),
         ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
         ClusterError::StateFile { path, .. } => {
             failed("state_file").hint(format!("without {} klog cluster up finds nodes that run by themselves", path.display()))
