@@ -380,7 +380,7 @@ fn what_was_taken_back_does_not_come_back() {
     assert!(topics().starts_with("audit\n"), "who names it again wants it");
     place.cluster("down").good();
     // One that no node takes keeps the cluster from starting only for as long as it is there.
-    place.cluster("up -d --set ssl.keystore.location=/no.pem").bad(1, &["klog cluster up -d --name dev --unset KEY"]);
+    place.cluster("up -d --set ssl.keystore.location=/no.pem").bad(1, &["klog cluster up -d --unset KEY"]);
     place.cluster("up -d --unset num.partitions").good();
     assert_eq!(partitions("one"), "1");
     place.cluster("up -d --set ssl.keystore.location=/no.pem").good();

@@ -338,7 +338,7 @@ fn a_cluster_is_removed_only_when_it_is_down() {
     place.cluster("up -d -n 1 --port auto --name shop").good();
     let list = place.cluster("list --json").good().json();
     assert_eq!((&list["clusters"][0]["name"], &list["clusters"][0]["state"]), (&Value::from("shop"), &Value::from("running")));
-    place.cluster("rm -y shop").bad(1, &["'shop' runs: node 1", "klog cluster down shop"]);
+    place.cluster("rm -y shop").bad(1, &["'shop' runs: node 1", "klog cluster down --name shop"]);
     place.cluster("down dev").bad(1, &["no local cluster 'dev'", "there are: shop"]);
     place.cluster("down shop").good();
     assert_eq!(place.nodes(), []);
