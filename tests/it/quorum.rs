@@ -191,8 +191,10 @@ async fn when_the_controller_dies_another_takes_over_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_catches_up_from_a_snapshot_and_a_fourth_joins() {
     let mut nodes = Nodes::start(3, &["metadata.log.max.record.bytes.between.snapshots=2000"]).await;
+    nodes.until(1, "the node serves", |node| node.image().broker(id(3)).is_some_and(|broker| !broker.fenced)).await;
     nodes.stop(3).await;
     nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
+    assert_eq!(metadata(&nodes, 1).await.brokers.len(), 3, "who was stopped is still named");
     for number in 0..40 {
         create(&nodes, 1 + number % 2, &format!("t{number}"), 2).await;
     }

@@ -24,9 +24,9 @@ const OLD_LOG: &str = "klog-metadata.log";
 
 /// Where Apache Kafka keeps its metadata.
 const KAFKAS_LOG: &str = "__cluster_metadata-0";
-/// How long clients are still told of a node that was lost: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
+/// How long clients are still told of a node that was lost or stopped: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
 /// (2.10 and later) takes a node that is not named any more for removed, and a partition whose new leader is named in the same answer then
-/// rests for a second.
+/// rests for a second. A producer of it that had the node as a group's coordinator waits for it for ever.
 const LOST_NAMED_FOR: Duration = Duration::from_secs(9);
 
 /// Why the node's metadata cannot be used.
@@ -223,7 +223,7 @@ impl Metadata {
         let (before, now) = (self.image(), Instant::now());
         let mut lost = self.lost.write().unwrap_or_else(PoisonError::into_inner);
         lost.retain(|id, _| image.broker(*id).is_some_and(|broker| broker.fenced));
-        let served = |id| before.broker(id).is_some_and(|broker| broker.is_active());
+        let served = |id| before.broker(id).is_some_and(|broker| !broker.fenced);
         lost.extend(image.brokers().filter(|broker| broker.fenced && served(broker.id)).map(|broker| (broker.id, now)));
     }
 
