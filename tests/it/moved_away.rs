@@ -20,17 +20,17 @@ use crate::raw::Raw;
 use crate::replication::{PATIENT, batch, block};
 use crate::support::{LONG, until};
 use crate::trio::Nodes;
+use crate::txn_offsets::TOPIC;
 
-const TOPIC: &str = "away";
 const OFFSETS: &str = "__consumer_offsets";
 const JOINS_WAIT: &str = "group.initial.rebalance.delay.ms=600000";
 
-fn connect(nodes: &Nodes, number: i32) -> Raw {
+pub fn connect(nodes: &Nodes, number: i32) -> Raw {
     Raw::connect(&nodes.server(number).address().to_string()).unwrap()
 }
 
 /// Leaves partitions on that node alone.
-fn move_to(conn: &mut Raw, name: &str, partitions: Range<i32>, number: i32) {
+pub fn move_to(conn: &mut Raw, name: &str, partitions: Range<i32>, number: i32) {
     let partitions = partitions.map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![number]) });
     let topics = vec![k45::RequestTopic { name: name.into(), partitions: partitions.collect() }];
     let moved = conn.call(0, &k45::AlterPartitionReassignmentsRequest { topics, ..Default::default() });
@@ -38,7 +38,7 @@ fn move_to(conn: &mut Raw, name: &str, partitions: Range<i32>, number: i32) {
 }
 
 /// A topic with these replicas for its partitions, known to all nodes.
-async fn create(nodes: &Nodes, replicas: &[&[i32]]) {
+pub async fn create(nodes: &Nodes, replicas: &[&[i32]]) {
     let assignments =
         (0..).zip(replicas).map(|(partition_index, ids)| k19::RequestAssignment { partition_index, broker_ids: ids.to_vec() });
     let topic = k19::RequestTopic { name: TOPIC.into(), num_partitions: -1, replication_factor: -1, ..Default::default() };

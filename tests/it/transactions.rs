@@ -5,19 +5,20 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use klog::client::{Client, ClientConfig, ClientError, Consumer, Event, NewRecord, Position, Producer};
+use klog::controller::Topic;
 use klog::txn::{Ending, TxnState};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestTopic};
-use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::wire::api::k24_add_partitions_to_txn as k24;
-use klog::wire::api::k26_end_txn::EndTxnRequest;
+use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::wire::error::ErrorCode;
 
-use crate::raw::Raw;
+use crate::moved_away::{connect, create, move_to};
 use crate::replication::{PATIENT, block};
 use crate::support::{LONG, until};
-use crate::trio::Nodes;
+use crate::trio::{Nodes, id};
+use crate::txn_offsets::{ID, add_partition, end, init, produce};
 
 const TOPIC: &str = "whole";
+const STATE: &str = "__transaction_state";
 const PARTITIONS: i32 = 3;
 
 fn topic() -> TopicName {
@@ -154,47 +155,64 @@ async fn a_coordinator_that_dies_leaves_every_transaction_whole() {
     nodes.stop_all().await;
 }
 
+/// Three nodes with a part each: the controller, the only replica of the transactions' topic, and the leader of a partition that the controller copies.
+async fn in_three_parts() -> (Nodes, i32, i32) {
+    let alone = ["transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=1"];
+    let nodes = Nodes::start(3, &[&PATIENT[..], &alone].concat()).await;
+    let controller = nodes.controller().await;
+    let [coordinating, leading] = [1, 2].map(|step| (controller + step - 1) % 3 + 1);
+    create(&nodes, &[&[leading, controller]]).await;
+    coordinator(&nodes, ID).await;
+    move_to(&mut connect(&nodes, controller), STATE, 0..1, coordinating);
+    coordinates(&nodes, coordinating).await;
+    (nodes, coordinating, leading)
+}
+
+/// Waits until all nodes know that this one is the coordinator, and no other has its records.
+async fn coordinates(nodes: &Nodes, number: i32) {
+    let is_its = |topic: &Topic| topic.partitions[0].leader == Some(id(number)) && topic.partitions[0].replicas == [id(number)];
+    for asked in nodes.running() {
+        nodes.until(asked, "it is the coordinator", |node| node.image().topic(STATE).is_some_and(|topic| is_its(topic))).await;
+    }
+}
+
 /// A node may take ten seconds to answer another. That is not waited out once it is fenced.
 #[tokio::test(flavor = "multi_thread")]
 async fn markers_go_to_the_next_leader_as_soon_as_there_is_one() {
-    let alone = ["transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=3"];
-    let mut nodes = Nodes::start(3, &[&PATIENT[..], &alone].concat()).await;
-    let controller = nodes.controller().await;
-    let [coordinating, silent] = [1, 2].map(|step| (controller + step - 1) % 3 + 1);
-    let assignments = vec![RequestAssignment { partition_index: 0, broker_ids: vec![silent, controller] }];
-    let topics = vec![RequestTopic { name: TOPIC.into(), num_partitions: -1, replication_factor: -1, assignments, configs: Vec::new() }];
-    assert_eq!(nodes.ask(controller, 5, &CreateTopicsRequest { topics, ..Default::default() }).await.topics[0].error_code, 0);
-    let mut id = String::from("t");
-    while coordinator(&nodes, &id).await != coordinating {
-        id.push('1');
-    }
-    let mut conn = Raw::connect(&nodes.server(coordinating).address().to_string()).unwrap();
-    let init = InitProducerIdRequest { transactional_id: Some(id.clone()), transaction_timeout_ms: 600_000, ..Default::default() };
-    let by = until("a producer id", LONG, || Some(conn.call(4, &init)).filter(|answer| answer.error_code == 0));
-    let (producer_id, producer_epoch) = (by.producer_id, by.producer_epoch);
+    let (mut nodes, coordinating, silent) = in_three_parts().await;
+    let mut conn = connect(&nodes, coordinating);
+    let by = init(&mut conn);
     let mut commit = || {
-        let add = k24::AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: id.clone(),
-            v3_and_below_producer_id: producer_id,
-            v3_and_below_producer_epoch: producer_epoch,
-            v3_and_below_topics: vec![k24::RequestTopic { name: TOPIC.into(), partitions: vec![0] }],
-            ..Default::default()
-        };
-        let mut is_added = || conn.call(3, &add).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0;
-        until("the partition is in", LONG, || is_added().then_some(()));
-        assert_eq!(
-            conn.call(3, &EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed: true }).error_code,
-            0
-        );
+        add_partition(&mut conn, &by);
+        assert_eq!(end(&mut conn, &by, true), ErrorCode::None);
     };
     // The first one makes the connection on which the second waits.
     commit();
-    is_at_least(&nodes, coordinating, &id, TxnState::Complete(Ending::Commit)).await;
+    is_at_least(&nodes, coordinating, ID, TxnState::Complete(Ending::Commit)).await;
     block(&nodes, coordinating, &[silent]);
     let began = Instant::now();
     commit();
     nodes.kill(silent);
-    is_at_least(&nodes, coordinating, &id, TxnState::Complete(Ending::Commit)).await;
+    is_at_least(&nodes, coordinating, ID, TxnState::Complete(Ending::Commit)).await;
     assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    nodes.stop_all().await;
+}
+
+/// Told that it is out of order, librdkafka gives the transaction up.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_behind_one_that_found_no_coordinator_may_come_again() {
+    let (mut nodes, coordinating, leading) = in_three_parts().await;
+    let mut conn = connect(&nodes, coordinating);
+    let by = init(&mut conn);
+    add_partition(&mut conn, &by);
+    nodes.kill(coordinating);
+    let mut conn = connect(&nodes, leading);
+    assert_eq!(produce(&mut conn, 11, &by, 0), ErrorCode::NotEnoughReplicas);
+    nodes.open(coordinating).await;
+    coordinates(&nodes, coordinating).await;
+    is_at_least(&nodes, coordinating, ID, TxnState::Ongoing).await;
+    assert_eq!(produce(&mut conn, 11, &by, 1), ErrorCode::NotEnoughReplicas);
+    until("the first is stored", LONG, || (produce(&mut conn, 11, &by, 0) == ErrorCode::None).then_some(()));
+    assert_eq!(produce(&mut conn, 11, &by, 1), ErrorCode::None);
     nodes.stop_all().await;
 }

@@ -18,9 +18,9 @@ use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp}
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
-const TOPIC: &str = "orders";
+pub const TOPIC: &str = "orders";
 const GROUP: &str = "workers";
-const ID: &str = "worker-1";
+pub const ID: &str = "worker-1";
 
 /// A connection to a node that has the topic and both coordinators.
 fn connect(node: &Node) -> Raw {
@@ -37,12 +37,12 @@ fn connect(node: &Node) -> Raw {
     conn
 }
 
-struct Producer {
+pub struct Producer {
     id: i64,
     epoch: i16,
 }
 
-fn init(conn: &mut Raw) -> Producer {
+pub fn init(conn: &mut Raw) -> Producer {
     let request = InitProducerIdRequest { transactional_id: Some(ID.into()), transaction_timeout_ms: 60_000, ..Default::default() };
     until("a producer id", LONG, || {
         let answer = conn.call(4, &request);
@@ -60,7 +60,7 @@ fn a_node_that_begins_anew_gives_other_producer_ids() {
     assert_ne!(first_id(), first_id());
 }
 
-fn produce(conn: &mut Raw, version: i16, by: &Producer, base_sequence: i32) -> ErrorCode {
+pub fn produce(conn: &mut Raw, version: i16, by: &Producer, base_sequence: i32) -> ErrorCode {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.set_producer(ProducerStamp { id: by.id, epoch: by.epoch, base_sequence });
     builder.set_attributes(Attributes::default().transactional());
@@ -71,7 +71,7 @@ fn produce(conn: &mut Raw, version: i16, by: &Producer, base_sequence: i32) -> E
     conn.call(version, &request).responses[0].partition_responses[0].error_code.into()
 }
 
-fn add_partition(conn: &mut Raw, by: &Producer) {
+pub fn add_partition(conn: &mut Raw, by: &Producer) {
     let request = k24::AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: ID.into(),
         v3_and_below_producer_id: by.id,
@@ -99,7 +99,7 @@ fn stage(conn: &mut Raw, version: i16, by: &Producer, committed_offset: i64) -> 
 }
 
 /// Ends the transaction, as soon as its coordinator has read its log.
-fn end(conn: &mut Raw, by: &Producer, committed: bool) -> ErrorCode {
+pub fn end(conn: &mut Raw, by: &Producer, committed: bool) -> ErrorCode {
     let request = EndTxnRequest { transactional_id: ID.into(), producer_id: by.id, producer_epoch: by.epoch, committed };
     until("the coordinator has loaded", LONG, || {
         let code = ErrorCode::from(conn.call(3, &request).error_code);

@@ -49,9 +49,6 @@ impl<R> From<R> for Answer<R> {
     }
 }
 
-/// What a request comes to that wants an answer or none.
-pub type Outcome<R> = Result<Option<Answer<R>>, Close>;
-
 /// What a handler that works in place comes to: the two hot keys have such, so that a request which need not wait costs no task and no
 /// allocation.
 pub enum Step<R> {
@@ -63,16 +60,14 @@ pub enum Step<R> {
     Close,
     /// The answer needs others.
     Later(Pin<Box<dyn Future<Output = Answer<R>> + Send>>),
-    /// What the request does needs others: no other request of the connection is begun before it is done. Comes to an answer, or to silence.
-    Held(Pin<Box<dyn Future<Output = Outcome<R>> + Send>>),
-    /// Another thread has to work for it; then it goes on in place.
+    /// Another thread, or a coordinator, has to work for it; then it goes on in place. No other request of the connection is begun meanwhile.
     Computes(Computing<Resumed<R>>),
 }
 
 /// The rest of a handler that works in place.
 pub type Resumed<R> = Box<dyn FnOnce(&mut Turn) -> Step<R> + Send>;
 
-/// Work of another thread. It ends by itself, so it is waited for whether or not the client is still there.
+/// Work of others. It ends by itself, so it is waited for whether or not the client is still there.
 pub type Computing<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Goes on in place, as [`begin`] does.
@@ -86,7 +81,7 @@ pub enum Begun {
     InWork(Later),
     /// The same, but all that it does is done and only the answer waits: others like it may be begun meanwhile.
     Waits(Later),
-    /// It is not begun whole before another thread has worked for it.
+    /// It is not begun whole before others have worked for it.
     Computes(Computing<Resume>),
 }
 
@@ -251,17 +246,6 @@ impl Place {
                     Ok(answers)
                 });
                 return Ok(if self.api == ApiKey::Produce { Begun::Waits(later) } else { Begun::InWork(later) });
-            }
-            Step::Held(held) => {
-                let cx = Arc::clone(cx);
-                return Ok(Begun::InWork(Box::pin(async move {
-                    let mut answers = Answers::default();
-                    match held.await? {
-                        Some(answer) => self.tell(&cx, answer, &mut answers),
-                        None => self.say_nothing(&cx, &mut answers),
-                    }
-                    Ok(answers)
-                })));
             }
             Step::Computes(work) => {
                 let cx = Arc::clone(cx);

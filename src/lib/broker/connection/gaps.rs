@@ -1,6 +1,6 @@
 //! Batches of idempotent producers that one connection has had refused for the moment, while later ones may be on their way.
 //!
-//! The reason may pass between two of them: this node begins to lead, hears of the topic, or has enough replicas again. The later batch would then
+//! The reason may pass between two of them: this node begins to lead, hears of the topic, finds a coordinator, or has enough replicas again. The later batch would then
 //! be stored before the refused one, where its producer is new to the log. Otherwise it would be out of order, which has librdkafka begin a new
 //! epoch, and send under that what other partitions may have stored. So it is refused for the moment, too.
 //! Must never know a partition.
@@ -32,9 +32,15 @@ impl Gap {
 impl Gaps {
     /// These records for that partition were refused, and will come again.
     pub fn refused(&mut self, partition: impl Hash, records: &[u8]) {
-        let Some(view) = BatchView::first(records).ok().filter(|batch| 0 <= batch.header().producer_id) else { return };
-        let (key, batch) = (key_of(partition, view.header()), view.header());
-        if self.0.get(&key).is_some_and(|gap| gap.is_before(batch)) {
+        if let Ok(view) = BatchView::first(records) {
+            self.refused_batch(partition, view.header());
+        }
+    }
+
+    /// The same of a batch that is read already.
+    pub fn refused_batch(&mut self, partition: impl Hash, batch: &BatchHeader) {
+        let key = key_of(partition, batch);
+        if batch.producer_id < 0 || self.0.get(&key).is_some_and(|gap| gap.is_before(batch)) {
             return;
         }
         if GAPS_MAX <= self.0.len() {

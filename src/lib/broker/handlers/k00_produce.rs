@@ -20,7 +20,7 @@ use crate::wire::records::{BatchView, ProducerStamp};
 
 use super::super::connection::turn::Turn;
 use super::super::context::Context;
-use super::super::dispatch::{Answer, Close, Outcome, Resumed, Step};
+use super::super::dispatch::{Answer, Resumed, Step};
 use super::super::partition::{Partition, WriteError, Written};
 use super::super::partitions::Topic;
 use super::super::rights::On;
@@ -130,7 +130,7 @@ fn next_step(cx: &Arc<Context>, terms: Terms, mut progress: Progress) -> Step<Pr
         return Step::Computes(Box::pin(check_costly(Arc::clone(cx), terms, costly, progress)));
     }
     if !progress.openings.is_empty() {
-        return Step::Held(Box::pin(open(Arc::clone(cx), terms, progress)));
+        return Step::Computes(Box::pin(open(Arc::clone(cx), terms, progress)));
     }
     match terms.acks {
         // Nobody reads an answer; a closed connection makes the client look for what is wrong.
@@ -157,6 +157,11 @@ impl Progress {
             Err(NotWritten::Opens(on, batch)) => self.openings.push(Opening { place, on, batch: *batch }),
         }
         ResponsePartitionResponse::default()
+    }
+
+    /// The topic of a place, as the request names it.
+    fn topic_at(&self, place: Place) -> (String, TopicId) {
+        self.response.responses.get(place.topic).map(|topic| (topic.name.clone(), topic.topic_id)).unwrap_or_default()
     }
 
     /// Puts an answer in the place of an earlier one.
@@ -233,8 +238,7 @@ async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progre
     };
     let valid = cx.node.costly.run(check).await;
     Box::new(move |turn| {
-        let topic = progress.response.responses.get(place.topic);
-        let (name, topic_id) = topic.map(|topic| (topic.name.clone(), topic.topic_id)).unwrap_or_default();
+        let (name, topic_id) = progress.topic_at(place);
         let named_as = (name.as_str(), topic_id, on.tp().partition.get());
         let outcome = match valid {
             Some(Ok(batch)) => store(&on, named_as, batch, terms.acks, (cx.node.clock().tick(), cx.node.clock().wall()), turn),
@@ -250,34 +254,33 @@ async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progre
     })
 }
 
-/// Writes the first batches of a transaction, those that its coordinator confirms, and waits for whatever the request has to wait for.
-async fn open(cx: Arc<Context>, terms: Terms, mut progress: Progress) -> Outcome<ProduceResponse> {
-    let (Terms { version, acks, .. }, transactional_id) = (terms, progress.transactional_id.take().unwrap_or_default());
+/// Asks the coordinator about the first batches of a transaction, and gives what writes those that it confirms and goes on.
+async fn open(cx: Arc<Context>, terms: Terms, mut progress: Progress) -> Resumed<ProduceResponse> {
+    let Terms { version, acks, .. } = terms;
     let asked = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
-    // A producer has one id and one epoch at a time; whoever sends others is asked about each.
-    let mut by_producer: BTreeMap<(i64, i16), Vec<Opening>> = BTreeMap::new();
-    for opening in std::mem::take(&mut progress.openings) {
-        by_producer.entry((opening.batch.header.producer_id, opening.batch.header.producer_epoch)).or_default().push(opening);
-    }
-    for ((id, epoch), openings) in by_producer {
-        let partitions: Vec<_> = openings.iter().map(|opening| (Arc::clone(&opening.on), opening.batch.header.base_sequence)).collect();
-        let by = ProducerStamp { id, epoch, base_sequence: 0 };
-        let proofs = cx.node.prove_transaction(asked, &transactional_id, by, &partitions).await;
+    // A producer has one id and one epoch at a time; whoever sends others is asked about each in turn.
+    let producer_of = |opening: &Opening| (opening.batch.header.producer_id, opening.batch.header.producer_epoch);
+    let (id, epoch) = progress.openings.first().map(producer_of).unwrap_or_default();
+    let openings: Vec<_> = progress.openings.extract_if(.., |opening| producer_of(opening) == (id, epoch)).collect();
+    let partitions: Vec<_> = openings.iter().map(|opening| (Arc::clone(&opening.on), opening.batch.header.base_sequence)).collect();
+    let (transactional_id, by) = (progress.transactional_id.as_deref().unwrap_or_default(), ProducerStamp { id, epoch, base_sequence: 0 });
+    let proofs = cx.node.prove_transaction(asked, transactional_id, by, &partitions).await;
+    Box::new(move |turn| {
         for (Opening { place, on, batch }, proof) in openings.into_iter().zip(proofs) {
-            let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
+            let (tick, now, header) = (cx.node.clock().tick(), cx.node.clock().wall(), batch.header);
+            let ((name, topic_id), index) = (progress.topic_at(place), on.tp().partition.get());
             let written = match proof {
                 Ok(proof) => on.append(&ValidBatch { proof, ..batch }, acks, tick, now).map_err(|error| not_written(&error)),
                 Err(code) => Err(unconfirmed(code, asked, version)),
             };
             let answer = progress.take(place, written.map(|written| (on, written)).map_err(NotWritten::from), acks);
+            if comes_again(answer.error_code) {
+                turn.gaps.refused_batch((name.as_str(), topic_id, index), &header);
+            }
             progress.answer(place, answer);
         }
-    }
-    match acks {
-        Acks::None if progress.has_failed() => Err(Close),
-        Acks::None => Ok(None),
-        Acks::Leader | Acks::All => Ok(Some(finish(cx, terms, progress).await)),
-    }
+        next_step(&cx, terms, progress)
+    })
 }
 
 fn unconfirmed(code: ErrorCode, asked: InTxn, version: i16) -> ResponsePartitionResponse {
@@ -318,8 +321,13 @@ fn refused(code: ErrorCode) -> ResponsePartitionResponse {
 
 /// Whether a batch that is refused so is sent again as it is.
 fn comes_again(code: i16) -> bool {
-    use ErrorCode::{KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
-    matches!(ErrorCode::from(code), NotLeaderOrFollower | NotEnoughReplicas | UnknownTopicOrPartition | UnknownTopicId | KafkaStorageError)
+    use ErrorCode::{
+        ConcurrentTransactions, KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition,
+    };
+    matches!(
+        ErrorCode::from(code),
+        NotLeaderOrFollower | NotEnoughReplicas | UnknownTopicOrPartition | UnknownTopicId | KafkaStorageError | ConcurrentTransactions
+    )
 }
 
 /// A partition as a request names it: the topic's name or its id, and the number.
