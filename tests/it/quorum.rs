@@ -8,6 +8,7 @@ use klog::types::Uuid;
 use klog::wire::api::Request;
 use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
 use klog::wire::api::k10_find_coordinator::{FindCoordinatorRequest, ResponseCoordinator};
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
@@ -194,7 +195,11 @@ async fn a_node_that_was_away_catches_up_from_a_snapshot_and_a_fourth_joins() {
     nodes.until(1, "the node serves", |node| node.image().broker(id(3)).is_some_and(|broker| !broker.fenced)).await;
     nodes.stop(3).await;
     nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
-    assert_eq!(metadata(&nodes, 1).await.brokers.len(), 3, "who was stopped is still named");
+    for (software, count) in [("librdkafka", 3), ("confluent-kafka-python", 3), ("apache-kafka-java", 2)] {
+        let mut conn = crate::moved_away::connect(&nodes, 1);
+        conn.call(3, &ApiVersionsRequest { client_software_name: software.into(), client_software_version: "2".into() });
+        assert_eq!(conn.call(12, &MetadataRequest::default()).brokers.len(), count, "nodes that are named to {software}");
+    }
     for number in 0..40 {
         create(&nodes, 1 + number % 2, &format!("t{number}"), 2).await;
     }

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::controller::{ClusterImage, Sending};
 use crate::types::{BrokerId, Uuid};
@@ -22,6 +23,8 @@ pub struct Context {
     pub is_at_door: bool,
     /// The name that the client gave itself; empty where it gave none.
     pub client_id: Arc<str>,
+    /// Whether it has said on this connection that it is librdkafka, or built on it (KIP-511).
+    pub is_librdkafka: Arc<AtomicBool>,
     /// Where the client calls from, as Kafka writes it: `/127.0.0.1`.
     pub client_host: Arc<str>,
     /// The end of the connection on this node: what the client was able to reach.
@@ -46,6 +49,7 @@ impl Context {
             user: ANONYMOUS.into(),
             is_at_door: false,
             client_id: "".into(),
+            is_librdkafka: Arc::default(),
             client_host: format!("/{}", from.to_canonical()).into(),
             local_addr,
             local_name: None,

@@ -24,9 +24,9 @@ const OLD_LOG: &str = "klog-metadata.log";
 
 /// Where Apache Kafka keeps its metadata.
 const KAFKAS_LOG: &str = "__cluster_metadata-0";
-/// How long clients are still told of a node that was lost or stopped: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
+/// How long clients are still told of a node that was lost: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
 /// (2.10 and later) takes a node that is not named any more for removed, and a partition whose new leader is named in the same answer then
-/// rests for a second. A producer of it that had the node as a group's coordinator waits for it for ever.
+/// rests for a second.
 const LOST_NAMED_FOR: Duration = Duration::from_secs(9);
 
 /// Why the node's metadata cannot be used.
@@ -113,6 +113,13 @@ pub struct Seen {
     pub index: u64,
 }
 
+#[derive(Clone, Copy)]
+struct Lost {
+    at: Instant,
+    /// Whether it had said that it stops.
+    has_stopped: bool,
+}
+
 /// What the node knows of the cluster.
 pub struct Metadata {
     /// What the node was given at its start, and how it was started, as settings.
@@ -121,8 +128,8 @@ pub struct Metadata {
     /// Whose folder it was at the start.
     meta: Option<FolderMeta>,
     config: RwLock<Arc<BrokerConfig>>,
-    /// Nodes that were fenced though they had not said that they stop, and since when.
-    lost: RwLock<BTreeMap<BrokerId, Instant>>,
+    /// Nodes that served and are fenced.
+    lost: RwLock<BTreeMap<BrokerId, Lost>>,
     seen: watch::Sender<Seen>,
 }
 
@@ -213,18 +220,19 @@ impl Metadata {
         TopicConfig::read(&self.layers(image), &topic.settings)
     }
 
-    /// Whether clients are told of a node: it serves, or did so until a moment ago.
-    pub fn is_named(&self, broker: &Broker) -> bool {
-        let lost_at = || self.lost.read().unwrap_or_else(PoisonError::into_inner).get(&broker.id).copied();
-        !broker.fenced || lost_at().is_some_and(|at| at.elapsed() < LOST_NAMED_FOR)
+    /// Whether a client is told of a node: it serves, or did so until a moment ago. Of one that was stopped only librdkafka is, which would wait
+    /// for ever for a group's coordinator that is not named any more; Java's admin client would fail to list groups.
+    pub fn is_named(&self, broker: &Broker, to_librdkafka: bool) -> bool {
+        let lost = || self.lost.read().unwrap_or_else(PoisonError::into_inner).get(&broker.id).copied();
+        !broker.fenced || lost().is_some_and(|lost| lost.at.elapsed() < LOST_NAMED_FOR && (to_librdkafka || !lost.has_stopped))
     }
 
     fn note_lost(&self, image: &ClusterImage) {
         let (before, now) = (self.image(), Instant::now());
         let mut lost = self.lost.write().unwrap_or_else(PoisonError::into_inner);
         lost.retain(|id, _| image.broker(*id).is_some_and(|broker| broker.fenced));
-        let served = |id| before.broker(id).is_some_and(|broker| !broker.fenced);
-        lost.extend(image.brokers().filter(|broker| broker.fenced && served(broker.id)).map(|broker| (broker.id, now)));
+        let served = image.brokers().filter(|broker| broker.fenced).filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
+        lost.extend(served.map(|was| (was.id, Lost { at: now, has_stopped: was.in_controlled_shutdown })));
     }
 
     /// Shows how far the log is applied, and the image where that has changed.

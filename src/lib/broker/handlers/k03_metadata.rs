@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -76,9 +77,14 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         }
         Asked::Badly(topics) => topics.into_iter().map(bad).collect(),
     };
+    let is_librdkafka = cx.is_librdkafka.load(Ordering::Relaxed);
     MetadataResponse {
         // Whom nobody can reach is not shown for long.
-        brokers: image.brokers().filter(|broker| cx.node.metadata.is_named(broker)).map(|broker| node(cx, broker.id, &image)).collect(),
+        brokers: image
+            .brokers()
+            .filter(|broker| cx.node.metadata.is_named(broker, is_librdkafka))
+            .map(|broker| node(cx, broker.id, &image))
+            .collect(),
         cluster_id: Some(image.cluster_id().to_string()),
         controller_id: controller_id(cx, &image),
         topics,

@@ -1,5 +1,7 @@
 //! Key 18, ApiVersions: which keys and versions this node serves.
 
+use std::sync::atomic::Ordering;
+
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey};
 use crate::wire::error::ErrorCode;
 
@@ -16,6 +18,8 @@ pub async fn handle(cx: &Context, version: i16, request: ApiVersionsRequest) -> 
     if FEATURES_FROM <= version && !named {
         return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..ApiVersionsResponse::default() };
     }
+    let software = &request.client_software_name;
+    cx.is_librdkafka.store(software.contains("rdkafka") || software.starts_with("confluent-kafka"), Ordering::Relaxed);
     let mut response = ApiVersionsResponse { api_keys: SERVED.to_vec(), ..ApiVersionsResponse::default() };
     if FEATURES_FROM <= version {
         response.supported_features = features::supported(version);
