@@ -93,7 +93,7 @@ pub fn batch(values: &[String]) -> Bytes {
     builder.finish().into()
 }
 
-fn write(name: &str, acks: i16, timeout_ms: i32, values: &[String]) -> ProduceRequest {
+pub fn write(name: &str, acks: i16, timeout_ms: i32, values: &[String]) -> ProduceRequest {
     let data = RequestPartitionData { index: 0, records: Records::Here(batch(values)) };
     let topic = RequestTopicData { name: name.into(), partition_data: vec![data], ..RequestTopicData::default() };
     ProduceRequest { acks, timeout_ms, topic_data: vec![topic], ..ProduceRequest::default() }

@@ -8,14 +8,15 @@ use klog::client::{Client, ClientConfig, ClientError, Consumer, Event, NewRecord
 use klog::controller::Topic;
 use klog::txn::{Ending, TxnState};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
+use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::error::ErrorCode;
 
 use crate::moved_away::{connect, create, move_to};
-use crate::replication::{PATIENT, block};
+use crate::replication::{PATIENT, block, write as plain};
 use crate::support::{LONG, until};
 use crate::trio::{Nodes, id};
-use crate::txn_offsets::{ID, add_partition, end, init, produce};
+use crate::txn_offsets::{ID, add_partition, end, init, one_batch, produce};
 
 const TOPIC: &str = "whole";
 const STATE: &str = "__transaction_state";
@@ -214,5 +215,22 @@ async fn a_batch_behind_one_that_found_no_coordinator_may_come_again() {
     assert_eq!(produce(&mut conn, 11, &by, 1), ErrorCode::NotEnoughReplicas);
     until("the first is stored", LONG, || (produce(&mut conn, 11, &by, 0) == ErrorCode::None).then_some(()));
     assert_eq!(produce(&mut conn, 11, &by, 1), ErrorCode::None);
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_answer_does_not_wait_for_the_coordinator_of_a_later_batch() {
+    let (nodes, coordinating, leading) = in_three_parts().await;
+    let by = init(&mut connect(&nodes, coordinating));
+    // The connection on which the question waits is made before.
+    let mut conn = connect(&nodes, leading);
+    assert_eq!(produce(&mut conn, 11, &by, 0), ErrorCode::TransactionAbortable);
+    block(&nodes, leading, &[coordinating]);
+    conn.send_together(12, &[plain(crate::txn_offsets::TOPIC, -1, 30_000, &["a".into()]), one_batch(&by, 0)]).unwrap();
+    let mut code = || ErrorCode::from(conn.read::<ProduceRequest>(12).unwrap().unwrap().1.responses[0].partition_responses[0].error_code);
+    assert_eq!(code(), ErrorCode::None);
+    // Had the first waited, the second would have been given up by now.
+    nodes.heal(leading);
+    assert_eq!(code(), ErrorCode::None);
     nodes.stop_all().await;
 }

@@ -61,14 +61,17 @@ fn a_node_that_begins_anew_gives_other_producer_ids() {
 }
 
 pub fn produce(conn: &mut Raw, version: i16, by: &Producer, base_sequence: i32) -> ErrorCode {
+    conn.call(version, &one_batch(by, base_sequence)).responses[0].partition_responses[0].error_code.into()
+}
+
+pub fn one_batch(by: &Producer, base_sequence: i32) -> ProduceRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.set_producer(ProducerStamp { id: by.id, epoch: by.epoch, base_sequence });
     builder.set_attributes(Attributes::default().transactional());
     builder.append(1_700_000_000_000, None, Some(b"done"), &[]).unwrap();
     let data = RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) };
     let topic_data = vec![RequestTopicData { name: TOPIC.into(), partition_data: vec![data], ..Default::default() }];
-    let request = ProduceRequest { transactional_id: Some(ID.into()), acks: -1, timeout_ms: 30_000, topic_data };
-    conn.call(version, &request).responses[0].partition_responses[0].error_code.into()
+    ProduceRequest { transactional_id: Some(ID.into()), acks: -1, timeout_ms: 30_000, topic_data }
 }
 
 pub fn add_partition(conn: &mut Raw, by: &Producer) {
@@ -235,4 +238,18 @@ fn internal_topics_are_not_added_to_a_transaction_by_name() {
         let code = conn.call(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code;
         assert_eq!(ErrorCode::from(code), ErrorCode::TopicAuthorizationFailed);
     }
+}
+
+/// Each would be a question to the coordinator, for which the connection waits.
+#[test]
+fn one_request_begins_the_transaction_of_one_producer() {
+    let node = Node::start_with(&["--set", "num.partitions=2"]);
+    let mut conn = connect(&node);
+    let by = init(&mut conn);
+    let mut request = one_batch(&by, 0);
+    let other = one_batch(&Producer { epoch: by.epoch + 1, ..by }, 0).topic_data.remove(0).partition_data.remove(0);
+    request.topic_data[0].partition_data.push(RequestPartitionData { index: 1, ..other });
+    let answers = conn.call(12, &request).responses.remove(0).partition_responses;
+    let codes: Vec<ErrorCode> = answers.iter().map(|answer| answer.error_code.into()).collect();
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::InvalidProducerIdMapping]);
 }

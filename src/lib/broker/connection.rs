@@ -395,9 +395,18 @@ impl Connection {
                     self.wait_in_turn(work).await?;
                     return self.answer_all_but(0).await;
                 }
-                Ok(Begun::Computes(work)) => {
+                Ok(Begun::Computes(mut work)) => {
                     self.let_go().await?;
-                    begun = work.await(&mut answers, &mut self.turn);
+                    let (resume, answered) = match poll_once(&mut work).await {
+                        Some(resume) => (resume, Ok(())),
+                        // Earlier answers do not wait for it, nor does a client that reads slowly keep it from being looked at.
+                        None => tokio::join!(work, async {
+                            self.answer_all_but(0).await?;
+                            self.flush().await
+                        }),
+                    };
+                    begun = resume(&mut answers, &mut self.turn);
+                    answered?;
                 }
                 Err(close) => {
                     // What was asked before the bad request is still answered.

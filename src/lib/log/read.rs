@@ -49,9 +49,9 @@ pub struct ReadBounds {
     pub bytes_max: usize,
     /// Whether the first batch comes even if it is larger.
     pub first_batch_always: bool,
-    /// Compaction leaves an empty batch where a leader epoch begins, which is for replicas: Kafka has none, kafka-go panics at two in a row,
-    /// Clients fail at empty batches where Kafka has none: kafka-go at two in a row. So what a consumer gets of a log that is, or was, compacted ends where an epoch does, and
-    /// begins behind empty batches; the last of all is given, for its offsets.
+    /// Compaction leaves an empty batch where a leader epoch begins, which is for replicas: Kafka has none, and kafka-go panics at two in a row.
+    /// So what a consumer gets of a log that is, or was, compacted ends where an epoch does, and begins behind empty batches; the last of all
+    /// is given, for its offsets.
     pub is_for_consumer: bool,
     /// From [`ReadFrom::Memory`], a long read that `bytes_max` ends amid what lies on the disk alone may end at the last index entry before.
     pub source: ReadFrom,

@@ -258,10 +258,13 @@ async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progre
 async fn open(cx: Arc<Context>, terms: Terms, mut progress: Progress) -> Resumed<ProduceResponse> {
     let Terms { version, acks, .. } = terms;
     let asked = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
-    // A producer has one id and one epoch at a time; whoever sends others is asked about each in turn.
+    // A producer has one id and one epoch at a time. Kafka refuses a request with several, too.
     let producer_of = |opening: &Opening| (opening.batch.header.producer_id, opening.batch.header.producer_epoch);
     let (id, epoch) = progress.openings.first().map(producer_of).unwrap_or_default();
     let openings: Vec<_> = progress.openings.extract_if(.., |opening| producer_of(opening) == (id, epoch)).collect();
+    for other in std::mem::take(&mut progress.openings) {
+        progress.answer(other.place, refused(ErrorCode::InvalidProducerIdMapping));
+    }
     let partitions: Vec<_> = openings.iter().map(|opening| (Arc::clone(&opening.on), opening.batch.header.base_sequence)).collect();
     let (transactional_id, by) = (progress.transactional_id.as_deref().unwrap_or_default(), ProducerStamp { id, epoch, base_sequence: 0 });
     let proofs = cx.node.prove_transaction(asked, transactional_id, by, &partitions).await;
