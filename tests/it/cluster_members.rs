@@ -406,3 +406,14 @@ fn a_hint_about_one_cluster_does_nothing_to_another() {
     place.cluster("kill 1").good();
     place.cluster("kill 1").bad(1, &["klog cluster start 1 starts"]);
 }
+
+#[test]
+fn no_replica_is_planned_for_a_node_that_has_just_died() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    place.words("topic create t -r 1").good();
+    place.cluster("kill 3").good();
+    let brokers = || serde_json::from_str::<Value>(&place.cluster("info --json").stdout).ok()?["brokers"].as_array().map(Vec::len);
+    until("it is fenced", LONG, || (brokers() == Some(2)).then_some(()));
+    place.words("topic replicas t --on 3 --dry-run").bad(1, &["there is no live broker 3"]);
+}

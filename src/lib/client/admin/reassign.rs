@@ -39,13 +39,16 @@ impl Reassignment {
 
 impl Admin {
     /// All topics as they will be when what is moving has moved, and these moves. Meanwhile brokers name the old and the new replicas together,
-    /// which is no number to plan by. Who may not ask for moves is told of none.
+    /// which is no number to plan by. The brokers are those that live. Who may not ask for moves is told of none.
     pub async fn after_reassignments(&self) -> Result<(Cluster, Vec<Reassignment>), ClientError> {
         let moving = match self.list_reassignments(None).await {
             Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Vec::new(),
             moving => moving?,
         };
         let mut cluster = Arc::unwrap_or_clone(self.client.metadata(Topics::All).await?);
+        // Metadata names a node for a while after its death, and a move to it would wait.
+        let living = self.describe_cluster().await?.brokers;
+        cluster.brokers.retain(|id, _| living.iter().any(|broker| broker.id == *id));
         for moving in &moving {
             let mut partitions = cluster.topics.get_mut(&moving.tp.topic).into_iter().flat_map(|topic| &mut topic.partitions);
             if let Some(partition) = partitions.find(|partition| partition.index == moving.tp.partition) {
