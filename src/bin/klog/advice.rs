@@ -1,5 +1,5 @@
-//! Commands that hints, notes and warnings suggest, made to reach the local cluster that the command at hand is about. Without that, who follows one
-//! would start, change or delete something in another. It must never know what is suggested, nor why.
+//! Commands that hints, notes and warnings suggest, made to reach the local cluster that the command at hand is about. Without that,
+//! who follows one would start, change or delete something in another. It must never know what is suggested, nor why.
 
 use std::sync::OnceLock;
 

@@ -1,8 +1,8 @@
 //! Batches of idempotent producers that one connection has had refused for the moment, while later ones may be on their way.
 //!
-//! The reason may pass between two of them: this node begins to lead, hears of the topic, finds a coordinator, or has enough replicas again. The later batch would then
-//! be stored before the refused one, where its producer is new to the log. Otherwise it would be out of order, which has librdkafka begin a new
-//! epoch, and send under that what other partitions may have stored. So it is refused for the moment, too.
+//! The reason may pass between two of them: this node begins to lead, hears of the topic, finds a coordinator, or has enough replicas again. The
+//! later batch would then be stored before the refused one, where its producer is new to the log. Otherwise it would be out of order, which has
+//! librdkafka begin a new epoch, and send under that what other partitions may have stored. So it is refused for the moment, too.
 //! Must never know a partition.
 
 use std::collections::BTreeMap;
