@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::context::Context;
@@ -395,16 +396,16 @@ impl Connection {
                     self.wait_in_turn(work).await?;
                     return self.answer_all_but(0).await;
                 }
-                Ok(Begun::Computes(mut work)) => {
+                Ok(Begun::Computes(work)) => {
                     self.let_go().await?;
-                    let (resume, answered) = match poll_once(&mut work).await {
-                        Some(resume) => (resume, Ok(())),
-                        // Earlier answers do not wait for it, nor does a client that reads slowly keep it from being looked at.
-                        None => tokio::join!(work, async {
-                            self.answer_all_but(0).await?;
-                            self.flush().await
-                        }),
+                    let is_done = Notify::new();
+                    // The work is looked at all the while, also when a client reads slowly: others may stand in line behind it.
+                    let work = async {
+                        let resume = work.await;
+                        is_done.notify_one();
+                        resume
                     };
+                    let (resume, answered) = tokio::join!(work, self.answer_until(&is_done));
                     begun = resume(&mut answers, &mut self.turn);
                     answered?;
                 }
@@ -466,6 +467,21 @@ impl Connection {
                 self.outbox.append(answers);
             }
             self.take_ready().await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the answers that wait as they come, until none does or `stop` is notified. The first of them is one that is not there yet.
+    async fn answer_until(&mut self, stop: &Notify) -> Result<(), End> {
+        while let Some(Place::Waits(work)) = self.waiting.front_mut() {
+            let answers = tokio::select! {
+                answers = work => answers?,
+                () = stop.notified() => break,
+            };
+            self.waiting.pop_front();
+            self.outbox.append(answers);
+            self.take_ready().await?;
+            self.flush().await?;
         }
         Ok(())
     }
