@@ -408,7 +408,7 @@ fn a_hint_about_one_cluster_does_nothing_to_another() {
 }
 
 #[test]
-fn no_replica_is_planned_for_a_node_that_has_just_died() {
+fn a_node_that_has_just_died_is_neither_planned_for_nor_asked() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();
     place.words("topic create t -r 1").good();
@@ -416,4 +416,7 @@ fn no_replica_is_planned_for_a_node_that_has_just_died() {
     let brokers = || serde_json::from_str::<Value>(&place.cluster("info --json").stdout).ok()?["brokers"].as_array().map(Vec::len);
     until("it is fenced", LONG, || (brokers() == Some(2)).then_some(()));
     place.words("topic replicas t --on 3 --dry-run").bad(1, &["there is no live broker 3"]);
+    for words in ["group list", "txn list", "config get num.partitions", "top --once"] {
+        place.words(words).good();
+    }
 }

@@ -147,6 +147,6 @@ fn broker(matches: &ArgMatches) -> Result<Option<BrokerId>, Failure> {
 }
 
 fn brokers(session: &Session) -> anyhow::Result<Vec<ConfigResource>> {
-    let cluster = session.wait(session.client.metadata(klog::client::Topics::None))?;
+    let cluster = session.wait(session.client.admin().living(klog::client::Topics::None))?;
     Ok(cluster.brokers.keys().map(|id| ConfigResource::broker(*id)).collect())
 }

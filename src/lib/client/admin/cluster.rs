@@ -71,6 +71,15 @@ impl Admin {
             .await
     }
 
+    /// The metadata with only the brokers that live. Those of [`Client::metadata`](crate::client::Client::metadata) may name one for some seconds
+    /// after its death: who asks or plans for every broker would wait for it, or fail.
+    pub async fn living(&self, topics: Topics<'_>) -> Result<Cluster, ClientError> {
+        let mut cluster = Arc::unwrap_or_clone(self.client.metadata(topics).await?);
+        let living = self.describe_cluster().await?.brokers;
+        cluster.brokers.retain(|id, _| living.iter().any(|broker| broker.id == *id));
+        Ok(cluster)
+    }
+
     /// The versions that a broker takes.
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiRanges, ClientError> {
         let connection = self.client.connection(Target::Broker(broker), Lane::General).await?;

@@ -101,7 +101,7 @@ impl Admin {
     /// for who may not see it.
     async fn coordinators(&self, topic: &str) -> Result<Coordinators, ClientError> {
         let topic = TopicName::new(topic)?;
-        let cluster = self.client.metadata(Topics::Named(std::slice::from_ref(&topic))).await?;
+        let cluster = self.living(Topics::Named(std::slice::from_ref(&topic))).await?;
         let partitions = cluster.topics.get(&topic).map(|topic| topic.partitions.clone()).unwrap_or_default();
         Ok(Coordinators { brokers: cluster.brokers.keys().copied().collect(), topic, partitions })
     }

@@ -1,7 +1,6 @@
 //! Replicas that move between brokers (KIP-455): start, show, take back.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use super::{Admin, ClientError, Each, by_topic, is_moved};
 use crate::client::{Cluster, Topics};
@@ -45,10 +44,7 @@ impl Admin {
             Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Vec::new(),
             moving => moving?,
         };
-        let mut cluster = Arc::unwrap_or_clone(self.client.metadata(Topics::All).await?);
-        // Metadata names a node for a while after its death, and a move to it would wait.
-        let living = self.describe_cluster().await?.brokers;
-        cluster.brokers.retain(|id, _| living.iter().any(|broker| broker.id == *id));
+        let mut cluster = self.living(Topics::All).await?;
         for moving in &moving {
             let mut partitions = cluster.topics.get_mut(&moving.tp.topic).into_iter().flat_map(|topic| &mut topic.partitions);
             if let Some(partition) = partitions.find(|partition| partition.index == moving.tp.partition) {

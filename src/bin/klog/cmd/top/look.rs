@@ -81,7 +81,7 @@ async fn local(home: Option<&Home>) -> Option<Status> {
 
 /// Brokers, topics, how far they reach and how much they hold; and what did not answer.
 async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
-    let cluster = match client.metadata(Topics::All).await {
+    let cluster = match client.admin().living(Topics::All).await {
         Ok(cluster) => cluster,
         Err(error) => return (Look::default(), vec![error.to_string()]),
     };
