@@ -398,6 +398,9 @@ fn a_hint_about_one_cluster_does_nothing_to_another() {
     place.cluster("decommission 2 --name big --dry-run").bad(1, &["klog cluster add --name big adds", &delete]);
     place.words(&format!("{delete} -y")).good();
     place.words("topic describe orders").good();
+    place.words(&format!("consume orders -e -b {big}")).bad(1, &[&format!("klog topic create -b {big} orders makes it")]);
+    place.words(&format!("profile set far -b {big}")).good();
+    place.words("group describe g --profile far").bad(1, &["klog group list --profile far shows"]);
 
     place.cluster("kill 2 --name big").good();
     place.cluster("kill 2 --name big").bad(1, &["klog cluster start --name big 2 starts"]);

@@ -1,15 +1,17 @@
-//! Commands that hints, notes and warnings suggest, made to reach the local cluster that the command at hand is about. Without that,
+//! Commands that hints, notes and warnings suggest, made to reach the cluster that the command at hand is about. Without that,
 //! who follows one would start, change or delete something in another. It must never know what is suggested, nor why.
 
 use std::sync::OnceLock;
 
 use klog::cluster::{DEFAULT_NAME, Home, VARIABLE};
-use regex::{Captures, Regex};
 
-use crate::session;
+use crate::{cli, session};
 
 /// A static, because advice is given far from where the cluster is chosen, and by errors that know nothing of it.
 static ABOUT: OnceLock<About> = OnceLock::new();
+
+/// The flags by which a person has named the brokers, each behind a blank.
+static TYPED: OnceLock<String> = OnceLock::new();
 
 struct About {
     home: Home,
@@ -26,48 +28,84 @@ pub fn is_about(home: &Home, typed: Option<&str>) {
     ABOUT.get_or_init(|| About { home: home.clone(), name });
 }
 
-/// `text` with `--name` or `-b` in each command that would go elsewhere without.
-pub fn aimed(text: &str) -> String {
-    let Some(about) = ABOUT.get().filter(|_| text.contains("klog ")) else { return text.to_owned() };
-    let brokers = about.home.read().ok().flatten().map(|state| state.brokers());
-    let brokers = brokers.filter(|brokers| session::usual_brokers().as_ref() != Some(brokers));
-    with_flags(text, about.name.as_deref(), brokers.as_deref())
+/// From here on advice is about the brokers that a person named by `-b` or `--profile`. Properties are not repeated: they may be secrets.
+pub fn is_at(brokers: Option<&str>, profile: Option<&str>) {
+    let flags: String = [flag("-b", brokers), flag("--profile", profile)].concat();
+    if !flags.is_empty() {
+        TYPED.get_or_init(|| flags);
+    }
 }
 
-fn with_flags(text: &str, name: Option<&str>, brokers: Option<&str>) -> String {
-    let commands = Regex::new("klog (cluster|topic) ([a-z]+)( --name)?").expect("a valid pattern");
-    let aim = |command: &Captures<'_>| {
-        let flag = match (&command[1], &command[2]) {
-            ("topic", _) | (_, "elect" | "info" | "quorum") => brokers.map(|brokers| format!(" -b {brokers}")),
-            (_, "list" | "run") => None,
-            _ => name.filter(|_| command.get(3).is_none()).map(|name| format!(" --name {name}")),
-        };
-        format!("{}{}", &command[0], flag.unwrap_or_default())
+/// `text` with `--name`, `-b` or `--profile` in each command that would go elsewhere without.
+pub fn aimed(text: &str) -> String {
+    if !text.contains("klog ") {
+        return text.to_owned();
+    }
+    let about = ABOUT.get();
+    let of_local = || {
+        let brokers = about.and_then(|about| about.home.read().ok().flatten()).map(|state| state.brokers());
+        flag("-b", brokers.filter(|brokers| session::usual_brokers().as_ref() != Some(brokers)).as_deref())
     };
-    commands.replace_all(text, aim).into_owned()
+    with_flags(text, &flag("--name", about.and_then(|about| about.name.as_deref())), &TYPED.get().cloned().unwrap_or_else(of_local))
+}
+
+/// A flag with its value behind a blank, as a shell takes it; nothing without a value.
+fn flag(flag: &str, value: Option<&str>) -> String {
+    match value {
+        None => String::new(),
+        Some(value) if value.chars().all(|c| c.is_alphanumeric() || "-_.,:/".contains(c)) => format!(" {flag} {value}"),
+        Some(value) => format!(" {flag} '{}'", value.replace('\'', r"'\''")),
+    }
+}
+
+/// `of_local` goes behind the verbs about a local cluster, `of_brokers` behind those that ask brokers.
+fn with_flags(text: &str, of_local: &str, of_brokers: &str) -> String {
+    let mut parts = text.split("klog ");
+    let mut aimed = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (path, verb) = cli::verb_at(part);
+        let rest = &part[path.len()..];
+        let flags = match (path.split(' ').next(), verb) {
+            _ if [" --name ", " -b ", " --profile ", " --help"].iter().any(|flag| rest.starts_with(flag)) => "",
+            (Some("cluster"), Some(verb)) if verb.flags.iter().any(|flag| flag.long == "name") => of_local,
+            (Some("cluster"), Some(verb)) if ["elect", "info", "quorum"].contains(&verb.name) => of_brokers,
+            (Some("produce" | "consume" | "topic" | "group" | "txn" | "top" | "config" | "user" | "quota" | "acl"), _) => of_brokers,
+            _ => "",
+        };
+        aimed += &format!("klog {path}{flags}{rest}");
+    }
+    aimed
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli;
 
     #[test]
-    fn every_verb_gets_a_flag_that_it_has() {
-        let root = cli::command();
-        for verb in ["cluster", "topic"].into_iter().filter_map(|verb| root.find_subcommand(verb)) {
-            for inner in verb.get_subcommands() {
-                let aimed = with_flags(&format!("klog {} {}", verb.get_name(), inner.get_name()), Some("big"), Some("h:1"));
-                assert_eq!(aimed.ends_with(" --name big"), inner.get_arguments().any(|flag| flag.get_id() == "name"), "{aimed}");
-            }
+    fn flags_stand_behind_the_whole_verb() {
+        for (text, aimed) in [
+            ("klog topic delete t or klog cluster start 2", "klog topic delete -b h:1 t or klog cluster start --name big 2"),
+            ("klog topic config set t a=b", "klog topic config set -b h:1 t a=b"),
+            ("the limit: klog topic config", "the limit: klog topic config -b h:1"),
+            ("(klog group describe); klog cluster quorum, too", "(klog group describe -b h:1); klog cluster quorum -b h:1, too"),
+            ("klog consume TOPIC", "klog consume -b h:1 TOPIC"),
+        ] {
+            assert_eq!(with_flags(text, " --name big", " -b h:1"), aimed);
+            assert_eq!(with_flags(aimed, " --name other", " -b other"), aimed);
+            assert_eq!(with_flags(text, "", ""), text);
         }
     }
 
     #[test]
-    fn what_names_its_cluster_stays() {
-        let text = "klog cluster up --name other starts it, klog topic delete t or klog cluster start 2";
-        let aimed = "klog cluster up --name other starts it, klog topic delete -b h:1 t or klog cluster start --name big 2";
-        assert_eq!(with_flags(text, Some("big"), Some("h:1")), aimed);
-        assert_eq!(with_flags(text, None, None), text);
+    fn what_asks_no_cluster_stays() {
+        let text = "klog serve starts one, klog cluster list and klog profile properties list, klog topic --help helps, klog topics";
+        assert_eq!(with_flags(text, " --name big", " -b h:1"), text);
+    }
+
+    #[test]
+    fn a_value_is_one_word_to_a_shell() {
+        assert_eq!(flag("-b", Some("a:1,b:2")), " -b a:1,b:2");
+        assert_eq!(flag("-b", Some("[::1]:1")), " -b '[::1]:1'");
+        assert_eq!(flag("--name", Some("it's mine")), r" --name 'it'\''s mine'");
     }
 }

@@ -316,6 +316,17 @@ pub fn is_verb(name: &str) -> bool {
     VERBS.iter().any(|verb| verb.name == name)
 }
 
+/// The words with which `text` begins as far as they are verbs, one of the other, and the last of these.
+pub fn verb_at(text: &str) -> (&str, Option<&'static Verb>) {
+    let (mut end, mut found) = (0, None::<&Verb>);
+    while let Some(rest) = text[end..].strip_prefix(if found.is_some() { " " } else { "" }) {
+        let word = rest.split(|c: char| !c.is_alphanumeric() && c != '-').next();
+        let Some(verb) = found.map_or(VERBS, |verb| verb.verbs).iter().find(|verb| Some(verb.name) == word) else { break };
+        (end, found) = (text.len() - rest.len() + verb.name.len(), Some(verb));
+    }
+    (&text[..end], found)
+}
+
 /// Parses the command line and runs its verb.
 pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
     if words.get(1).is_some_and(|word| word == "--complete") {

@@ -14,6 +14,7 @@ use klog::cluster::{self, ClusterError};
 use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::advice;
 use crate::cmd::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
@@ -206,7 +207,10 @@ pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) 
         Some(chosen) => chosen,
         None => (local(talk)?, None),
     };
-    configure(matches, talk, profile, defaults, named, password())
+    let target = configure(matches, talk, profile, defaults, named, password())?;
+    let is_typed = matches!(target.named.by, By::Typed(_));
+    advice::is_at(is_typed.then_some(&target.named.brokers), typed_profile(matches));
+    Ok(target)
 }
 
 /// One side of a verb that talks to two clusters: the name of a profile, which then counts for that side alone, or brokers.
