@@ -189,17 +189,50 @@ async fn when_the_controller_dies_another_takes_over_at_once() {
     nodes.stop_all().await;
 }
 
+/// librdkafka's producers wait for ever for a coordinator that is not named any more; admin clients fail over one that is named and not there.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_stopped_is_named_to_librdkafkas_writers_alone() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.open(4).await;
+    nodes.until(1, "all serve", |node| node.image().brokers().filter(|broker| !broker.fenced).count() == 4).await;
+    let named = |nodes: &Nodes, by: i32, software: &str, version: &str, topics: Option<&[&str]>| {
+        let mut conn = crate::moved_away::connect(nodes, by);
+        conn.call(3, &ApiVersionsRequest { client_software_name: software.into(), client_software_version: version.into() });
+        let topic = |name: &&str| k03::RequestTopic { name: Some((*name).into()), ..k03::RequestTopic::default() };
+        let topics = topics.map(|names| names.iter().map(topic).collect());
+        conn.call(12, &MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() }).brokers.len()
+    };
+    nodes.stop(3).await;
+    nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
+    for (software, version, topics, count) in [
+        ("librdkafka", "2", Some(&["t"][..]), 4),
+        ("confluent-kafka-python", "2", Some(&["t"]), 4),
+        ("karafka", "v2-librdkafka-v2", Some(&["t"]), 4),
+        ("librdkafka", "2", Some(&[]), 3),
+        ("librdkafka", "2", None, 3),
+        ("apache-kafka-java", "4", Some(&["t"]), 3),
+    ] {
+        assert_eq!(named(&nodes, 1, software, version, topics), count, "nodes that are named to {software} with {topics:?}");
+    }
+
+    // Who was away does not know since when another one is.
+    nodes.stop(4).await;
+    nodes.open(3).await;
+    nodes
+        .until(3, "it has caught up", |node| {
+            node.image().brokers().filter(|broker| !broker.fenced).map(|broker| broker.id).eq([1, 2, 3].map(id))
+        })
+        .await;
+    assert_eq!(named(&nodes, 3, "apache-kafka-java", "4", None), 3);
+    nodes.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_catches_up_from_a_snapshot_and_a_fourth_joins() {
     let mut nodes = Nodes::start(3, &["metadata.log.max.record.bytes.between.snapshots=2000"]).await;
     nodes.until(1, "the node serves", |node| node.image().broker(id(3)).is_some_and(|broker| !broker.fenced)).await;
     nodes.stop(3).await;
     nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
-    for (software, count) in [("librdkafka", 3), ("confluent-kafka-python", 3), ("apache-kafka-java", 2)] {
-        let mut conn = crate::moved_away::connect(&nodes, 1);
-        conn.call(3, &ApiVersionsRequest { client_software_name: software.into(), client_software_version: "2".into() });
-        assert_eq!(conn.call(12, &MetadataRequest::default()).brokers.len(), count, "nodes that are named to {software}");
-    }
     for number in 0..40 {
         create(&nodes, 1 + number % 2, &format!("t{number}"), 2).await;
     }

@@ -23,7 +23,7 @@ pub struct Context {
     pub is_at_door: bool,
     /// The name that the client gave itself; empty where it gave none.
     pub client_id: Arc<str>,
-    /// Whether it has said on this connection that it is librdkafka, or built on it (KIP-511).
+    /// Whether it has said on this connection that it is librdkafka, or built on it (KIP-511). Not all that are say so.
     pub is_librdkafka: Arc<AtomicBool>,
     /// Where the client calls from, as Kafka writes it: `/127.0.0.1`.
     pub client_host: Arc<str>,

@@ -220,11 +220,11 @@ impl Metadata {
         TopicConfig::read(&self.layers(image), &topic.settings)
     }
 
-    /// Whether a client is told of a node: it serves, or did so until a moment ago. Of one that was stopped only librdkafka is, which would wait
-    /// for ever for a group's coordinator that is not named any more; Java's admin client would fail to list groups.
-    pub fn is_named(&self, broker: &Broker, to_librdkafka: bool) -> bool {
+    /// Whether a client is told of a node: it serves, or did so until a moment ago. One that was stopped counts only `with_stopped`: librdkafka's
+    /// producer would wait for ever for a group's coordinator that is not named any more, but admin clients would fail to list groups.
+    pub fn is_named(&self, broker: &Broker, with_stopped: bool) -> bool {
         let lost = || self.lost.read().unwrap_or_else(PoisonError::into_inner).get(&broker.id).copied();
-        !broker.fenced || lost().is_some_and(|lost| lost.at.elapsed() < LOST_NAMED_FOR && (to_librdkafka || !lost.has_stopped))
+        !broker.fenced || lost().is_some_and(|lost| lost.at.elapsed() < LOST_NAMED_FOR && (with_stopped || !lost.has_stopped))
     }
 
     fn note_lost(&self, image: &ClusterImage) {
@@ -233,6 +233,10 @@ impl Metadata {
         lost.retain(|id, _| image.broker(*id).is_some_and(|broker| broker.fenced));
         let served = image.brokers().filter(|broker| broker.fenced).filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
         lost.extend(served.map(|was| (was.id, Lost { at: now, has_stopped: was.in_controlled_shutdown })));
+        // What this node caught up with before it was registered anew may have happened long ago.
+        if image.broker(self.node_id).map(|me| me.epoch) != before.broker(self.node_id).map(|me| me.epoch) {
+            lost.clear();
+        }
     }
 
     /// Shows how far the log is applied, and the image where that has changed.

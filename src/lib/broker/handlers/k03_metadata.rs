@@ -47,6 +47,8 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
     let shown = |topic: &Topic| with_operations(topic.name.as_str(), known(&image, topic));
     let may_see = |name: &str| cx.may(AclOperation::Describe, On::Topic(name));
     let creates = (version < CREATION_ASKED_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
+    // A producer asks for its topics; an admin client that is to ask every node, for none or all.
+    let may_await_stopped = cx.is_librdkafka.load(Ordering::Relaxed) && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
     let topics = match asked(version, request.topics) {
         // Who may not know of a topic is not told that it is there.
         Asked::All => image.topics().filter(|topic| may_see(topic.name.as_str()).is_ok()).map(|topic| shown(topic)).collect(),
@@ -77,12 +79,11 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         }
         Asked::Badly(topics) => topics.into_iter().map(bad).collect(),
     };
-    let is_librdkafka = cx.is_librdkafka.load(Ordering::Relaxed);
     MetadataResponse {
         // Whom nobody can reach is not shown for long.
         brokers: image
             .brokers()
-            .filter(|broker| cx.node.metadata.is_named(broker, is_librdkafka))
+            .filter(|broker| cx.node.metadata.is_named(broker, may_await_stopped))
             .map(|broker| node(cx, broker.id, &image))
             .collect(),
         cluster_id: Some(image.cluster_id().to_string()),

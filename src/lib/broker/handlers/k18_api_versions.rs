@@ -18,8 +18,10 @@ pub async fn handle(cx: &Context, version: i16, request: ApiVersionsRequest) -> 
     if FEATURES_FROM <= version && !named {
         return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..ApiVersionsResponse::default() };
     }
-    let software = &request.client_software_name;
-    cx.is_librdkafka.store(software.contains("rdkafka") || software.starts_with("confluent-kafka"), Ordering::Relaxed);
+    // Some that are built on it have a name of their own, and tell of it in their version.
+    let is_librdkafka = |text: &String| text.contains("rdkafka") || text.starts_with("confluent-kafka");
+    cx.is_librdkafka
+        .store(is_librdkafka(&request.client_software_name) || is_librdkafka(&request.client_software_version), Ordering::Relaxed);
     let mut response = ApiVersionsResponse { api_keys: SERVED.to_vec(), ..ApiVersionsResponse::default() };
     if FEATURES_FROM <= version {
         response.supported_features = features::supported(version);
