@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -104,7 +104,7 @@ impl Profiles {
     fn read_from(path: &Path) -> anyhow::Result<Profiles> {
         match std::fs::read_to_string(path) {
             Ok(text) => Profiles::parse(&text).with_context(|| path.display().to_string()),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Profiles::default()),
+            Err(error) if klog::cluster::is_absent(path, &error) => Ok(Profiles::default()),
             Err(error) => Err(error).with_context(|| path.display().to_string()),
         }
     }

@@ -287,12 +287,19 @@ pub(super) fn is_same(file: &File, path: &Path) -> bool {
     held.is_ok_and(|held| there.is_ok_and(|there| (held.dev(), held.ino()) == (there.dev(), there.ino())))
 }
 
+/// Whether an error in reading `path`, which lies under `HOME`, says that this user keeps nothing there. In a container or under `su` that
+/// folder is often somebody else's, or none at all. What can be seen and not read is an error all the same.
+pub fn is_absent(path: &Path, error: &io::Error) -> bool {
+    let is_hidden = || error.kind() == io::ErrorKind::PermissionDenied && path.symlink_metadata().is_err();
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) || is_hidden()
+}
+
 /// The names of all local clusters, in order.
 pub fn names() -> Result<Vec<String>, ClusterError> {
     let Some(root) = root() else { return Ok(Vec::new()) };
     let entries = match fs::read_dir(&root) {
         Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) if is_absent(&root, &error) => return Ok(Vec::new()),
         Err(error) => return Err(at(&root)(error)),
     };
     let folders = entries.filter_map(Result::ok).filter(|entry| entry.path().is_dir());

@@ -35,7 +35,7 @@ pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, 
 pub use drain::{Begun, Move};
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;
-pub use home::{DEFAULT_NAME, Home, VARIABLE, names, root};
+pub use home::{DEFAULT_NAME, Home, VARIABLE, is_absent, names, root};
 pub use process::Process;
 pub use signals::{End, Ends};
 pub use silence::admit_launcher;
