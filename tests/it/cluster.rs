@@ -138,6 +138,13 @@ fn the_exit_code_is_that_of_the_command() {
     assert!(is_empty(temporary.path()));
 }
 
+#[test]
+fn a_descriptor_beyond_the_limit_keeps_no_node_from_starting() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = r#"exec 300</dev/null; ulimit -Sn 256; exec "$0" cluster run -n 1 -- true"#;
+    Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path()).assert().code(0);
+}
+
 /// A signal ends the command, the node and us, and takes the folder along. The command did not see ours, so it is told to end by SIGTERM.
 #[test]
 fn a_signal_leaves_nothing_behind() {

@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use nix::errno::Errno;
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
 
 use super::ports::Bound;
@@ -56,7 +57,8 @@ pub fn spawn(start: &Start<'_>, state: &ClusterState, node: &NodeState, clients:
         }
         // Our own files close at exec. Those that our caller left open to us would be held for as long as the node runs, and locks with them.
         for other in others_open()? {
-            files.add_close(other)?;
+            // The C library refuses numbers beyond `ulimit -n`, which may have been lowered since: such a one stays.
+            files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
         }
         let mut attributes = PosixSpawnAttr::init()?;
         attributes.set_flags(own_session())?;
