@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::cluster_local::{Did, Place};
-use crate::support::Node;
+use crate::support::{Node, with_own_mounts};
 
 /// Enough on a busy machine, and far less than the minute and more that retries could take.
 const SOON: Duration = Duration::from_secs(30);
@@ -130,6 +130,17 @@ fn who_follows_hears_of_a_silent_leader_and_reads_from_where_it_wanted() {
     stdout.read_to_string(&mut rest).unwrap();
     assert_eq!((&read, rest.as_str(), told), (b"c\n", "c\n", true));
     assert!(follower.wait().unwrap().success());
+}
+
+/// Whoever looks for a name waits for ever here: the list of hosts is a pipe to which nobody writes.
+#[test]
+fn a_name_that_is_not_found_keeps_no_verb_from_ending() {
+    let Some(mut command) = with_own_mounts() else { return };
+    let (node, place) = (Node::start(), Place::new());
+    let script = r#"mkfifo "$0" && mount --bind "$0" /etc/hosts && exec timeout -s KILL 30 "$1" topic list -b "localhost:1,$2""#;
+    command.args(["sh", "-c", script]).arg(place.path("hosts")).args([env!("CARGO_BIN_EXE_klog"), node.address()]);
+    let output = command.env("XDG_CONFIG_HOME", place.path("config")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]

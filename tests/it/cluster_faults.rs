@@ -238,23 +238,15 @@ fn node_data(trio: &Trio, id: i32) -> PathBuf {
 
 /// Cluster of three whose node 2 has small disks: one under its logs, another under what the quorum writes. `None` where the machine gives none.
 fn with_small_disks(settings: &[&str]) -> Option<Trio> {
-    let possible = std::process::Command::new("unshare")
-        .args(["--map-root-user", "--mount", "mount", "-t", "tmpfs", "none", "/mnt"])
-        .stderr(std::process::Stdio::null())
-        .status();
-    if !possible.is_ok_and(|status| status.success()) {
-        println!("left out: no mount namespaces here");
-        return None;
-    }
+    let mut command = crate::support::with_own_mounts()?;
     let place = Place::new();
     let data = place.path("data");
     for id in 1..=3 {
         fs::create_dir_all(data.join(format!("node-{id}"))).unwrap();
     }
-    let mut command = std::process::Command::new("unshare");
     let mounts = "mount -t tmpfs -o size=24m none \"$0/node-2\" && mkdir \"$0/node-2/klog-quorum\" && \
                   mount -t tmpfs -o size=4m none \"$0/node-2/klog-quorum\" && exec \"$@\"";
-    command.args(["--map-root-user", "--mount", "sh", "-c", mounts]).arg(&data);
+    command.args(["sh", "-c", mounts]).arg(&data);
     let up = place.command(&["cluster", "up", "-d", "-n", "3", "--port", "auto", "--data", data.to_str().unwrap()]);
     command.arg(up.get_program()).args(up.get_args());
     for setting in [PATIENT].iter().chain(settings) {

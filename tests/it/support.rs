@@ -74,17 +74,10 @@ impl Node {
 
     /// A node on a file system of its own, of so many bytes, which goes away with the process; `None` where the machine allows none.
     pub fn open_on_a_small_disk(data: &Path, bytes_len: u64, arguments: &[&str]) -> Option<Node> {
-        let namespace = ["--map-root-user", "--mount"];
-        let possible =
-            Command::new("unshare").args(namespace).args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
-        if !possible.is_ok_and(|status| status.success()) {
-            println!("left out: no mount namespaces here");
-            return None;
-        }
+        let mut command = with_own_mounts()?;
         fs::create_dir_all(data).unwrap();
-        let mut command = Command::new("unshare");
         let mount = format!("mount -t tmpfs -o size={bytes_len},nr_inodes=2000 none \"$0\" && exec \"$@\"");
-        command.args(namespace).args(["sh", "-c", &mount]).arg(data).arg(env!("CARGO_BIN_EXE_klog"));
+        command.args(["sh", "-c", &mount]).arg(data).arg(env!("CARGO_BIN_EXE_klog"));
         Some(Node::open_through(command, data, arguments))
     }
 
@@ -235,4 +228,19 @@ pub fn until<T>(what: &str, deadline: Duration, mut condition: impl FnMut() -> O
         assert!(Instant::now() < end, "not within {deadline:?}: {what}");
         thread::park_timeout(Duration::from_millis(5));
     }
+}
+
+/// What runs the command of its arguments where that may mount things for itself; `None` where the machine allows no such thing.
+pub fn with_own_mounts() -> Option<Command> {
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount"]);
+        command
+    };
+    let possible = unshare().args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
+    if !possible.is_ok_and(|status| status.success()) {
+        println!("left out: no mount namespaces here");
+        return None;
+    }
+    Some(unshare())
 }

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use nix::sys::signal::SigSet;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -127,12 +128,12 @@ impl Connection {
     /// Connects, to whichever of the host's addresses answers first, asks for the broker's versions and logs in.
     pub async fn open(address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
         let refused = |source| ClientError::Connect { address: address.to_owned(), source };
-        let found = match tokio::time::timeout(config.connect_timeout, tokio::net::lookup_host(address)).await {
+        let found = match tokio::time::timeout(config.connect_timeout, look_up(address)).await {
             Ok(found) => found.map_err(refused)?,
             Err(_) => return Err(refused(silent("no address", config))),
         };
         let (name, shared): (Arc<str>, Arc<ClientConfig>) = (address.into(), Arc::new(config.clone()));
-        let met = dial(found, |at| Connection::meet(at, Arc::clone(&name), Arc::clone(&shared))).await;
+        let met = dial(found.into_iter(), |at| Connection::meet(at, Arc::clone(&name), Arc::clone(&shared))).await;
         let nowhere = || refused(io::Error::new(io::ErrorKind::NotFound, "the host has no address"));
         let connection = met.map_err(|failed| failed.unwrap_or_else(nowhere))?;
         if config.security.login {
@@ -417,6 +418,20 @@ fn frame_parts(written: Writer, slots: Vec<Bytes>) -> Vec<Bytes> {
     }
     parts.push(bytes.slice(from..));
     parts
+}
+
+/// The addresses of `host:port`. A look-up cannot be broken off, and a runtime that ends waits for its own threads: so it has another.
+async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(at) = address.parse() {
+        return Ok(vec![at]);
+    }
+    let (address, (tell, told)) = (address.to_owned(), oneshot::channel());
+    std::thread::Builder::new().name("look-up".to_owned()).spawn(move || {
+        // Signals are for threads of the program's choosing.
+        let found = SigSet::all().thread_block().map_err(io::Error::from).and_then(|()| address.to_socket_addrs());
+        tell.send(found.map(Vec::from_iter))
+    })?;
+    told.await.map_err(io::Error::other)?
 }
 
 /// Meets whoever answers first at one of a host's addresses: one that lets us wait is not waited for alone (RFC 8305). Fails with what the last of
