@@ -159,9 +159,10 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::Login { .. } => failed("login").hint("-X sasl.mechanism=, -X sasl.username= and KLOG_SASL_PASSWORD say who you are"),
         ClientError::Disconnected { .. } => failed("disconnected"),
         ClientError::Timeout { setting, .. } => failed("timeout").hint(format!("-X {setting}=MS allows more time")),
-        ClientError::Broker { code, .. } => {
+        ClientError::Broker { code, message, .. } => {
             let failure = failed(code.name());
-            match hint_of_code(*code) {
+            // For a batch behind one that it has refused klog borrows a code.
+            match hint_of_code(*code).filter(|_| !message.as_ref().is_some_and(|text| text.contains("an earlier batch"))) {
                 Some(hint) => failure.hint(hint),
                 None => failure,
             }
@@ -240,6 +241,10 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
     // Only some codes have one, and Kafka adds codes: the others speak for themselves.
     const HINTS: &[(ErrorCode, &str)] = &[
         (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),
+        (
+            ErrorCode::InvalidTimestamp,
+            "the clocks of this machine and the broker may differ; klog topic config shows what the topic allows",
+        ),
         (ErrorCode::RecordListTooLarge, "the topic's segment.bytes is the limit: klog topic config"),
         (
             ErrorCode::UnsupportedForMessageFormat,
@@ -298,6 +303,16 @@ mod tests {
         assert_eq!(failure.message, "reading the command line: no such flag");
         assert_eq!(failure.status, USAGE);
         assert_eq!(failure.hint.as_deref(), Some("try --help"));
+    }
+
+    #[test]
+    fn a_borrowed_code_gets_no_hint() {
+        let hint = |message: &str| {
+            let (subject, message) = ("t-0".to_owned(), Some(message.to_owned()));
+            explain(&ClientError::Broker { subject, code: ErrorCode::NotEnoughReplicas, message }.into()).hint
+        };
+        assert!(hint("1 of 2 replicas is in sync").is_some());
+        assert_eq!(hint("an earlier batch of this producer was refused a moment ago"), None);
     }
 
     #[test]

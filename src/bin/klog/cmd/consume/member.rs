@@ -166,7 +166,8 @@ impl Reading<'_> {
 
     pub(super) fn tell_put_out(&mut self) {
         self.commits.take_put_out();
-        let why = "the group has put us out, as it does where it waits for the reader for max.poll.interval.ms";
+        let why =
+            "the group has put us out, as it does after session.timeout.ms of silence, or max.poll.interval.ms of waiting for the reader";
         self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
     }
 }
