@@ -199,6 +199,25 @@ async fn markers_go_to_the_next_leader_as_soon_as_there_is_one() {
     nodes.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_batch_waits_no_longer_for_a_coordinator_that_is_fenced() {
+    let (mut nodes, coordinating, leading) = in_three_parts().await;
+    let by = init(&mut connect(&nodes, coordinating));
+    // The connection on which the question waits is made before.
+    let mut conn = connect(&nodes, leading);
+    assert_eq!(produce(&mut conn, 11, &by, 0), ErrorCode::TransactionAbortable);
+    block(&nodes, leading, &[coordinating]);
+    let began = Instant::now();
+    conn.send_together(11, &[plain(crate::txn_offsets::TOPIC, 1, 30_000, &["a".into()]), one_batch(&by, 0)]).unwrap();
+    let mut code = || ErrorCode::from(conn.read::<ProduceRequest>(11).unwrap().unwrap().1.responses[0].partition_responses[0].error_code);
+    // The answer to the first leaves when the second has begun to wait.
+    assert_eq!(code(), ErrorCode::None);
+    nodes.kill(coordinating);
+    assert_eq!(code(), ErrorCode::NotEnoughReplicas);
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    nodes.stop_all().await;
+}
+
 /// Told that it is out of order, librdkafka gives the transaction up.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_behind_one_that_found_no_coordinator_may_come_again() {
