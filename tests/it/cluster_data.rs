@@ -6,7 +6,8 @@ use std::os::unix::fs::MetadataExt as _;
 
 use serde_json::Value;
 
-use crate::cluster_local::{Place, is_empty, roles};
+use crate::cluster_local::{Did, Place, is_empty, roles};
+use crate::support::with_own_mounts;
 
 /// Two clusters with the same data would have each other's records, until one of them is removed.
 #[test]
@@ -117,4 +118,23 @@ fn secrets_are_not_for_other_users() {
     assert!(!fs::read_to_string(format!("/proc/{}/cmdline", place.nodes()[0])).unwrap().contains("sesame"));
     assert_eq!(fs::metadata(place.path("data/node-1/klog-quorum")).unwrap().mode() & 0o077, 0);
     assert!(!place.cluster(&up).good().stderr.contains("restart"), "it runs as it is to");
+}
+
+/// A container may share the home folder, and sees none of the processes outside.
+#[test]
+fn a_cluster_that_runs_out_of_sight_is_not_said_to_be_down() {
+    let place = Place::new();
+    let apart = |words: &[&str]| {
+        let (mut command, klog) = (with_own_mounts()?, place.command(words));
+        command.args(["--pid", "--fork", "--mount-proc"]).arg(klog.get_program()).args(words).env_remove("KLOG_CLUSTER");
+        Some(Did::of(&command.envs(klog.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()))
+    };
+    if apart(&["--version"]).is_none_or(|did| did.code != 0) {
+        return println!("left out: no namespaces of processes here");
+    }
+    place.cluster("up -d -n 1 --port auto").good();
+    apart(&["cluster", "down"]).unwrap().bad(1, &["is in use", "cannot be seen from here"]);
+    place.cluster("status").good();
+    place.cluster("down").good();
+    apart(&["cluster", "down"]).unwrap().good();
 }

@@ -153,6 +153,13 @@ impl Cluster {
         stop(&self.home, &mut self.state, ids).await
     }
 
+    /// Stops all nodes. Fails where one runs that cannot be seen from here, as in another container: it is not known by its process.
+    pub async fn down(&mut self) -> Result<Vec<Stopped>, ClusterError> {
+        let stopped = self.stop(&self.state.ids()).await?;
+        let is_unseen = |error: &ClusterError| matches!(error, ClusterError::DataTaken { holder: None, .. });
+        self.state.nodes.iter().filter_map(|node| start::data_is_free(node).err()).find(is_unseen).map_or(Ok(stopped), Err)
+    }
+
     /// Waits for the end of nodes that were told to stop and still live: whoever told them may have been interrupted meanwhile. To be called
     /// before it is asked which nodes run.
     pub async fn settle(&mut self) -> Result<(), ClusterError> {

@@ -176,6 +176,9 @@ pub fn failure(error: ClusterError) -> Failure {
         }
         ClusterError::Description { .. } => Failure::usage(message),
         ClusterError::PortTaken { .. } => failed("port_taken").hint("--port PORT takes others, --port auto those that are free"),
+        ClusterError::DataTaken { holder: None, .. } => {
+            failed("data_taken").hint("that process cannot be seen from here: end it in the container or sandbox where it was started")
+        }
         ClusterError::DataTaken { .. } => failed("data_taken"),
         ClusterError::DataForeign { .. } => failed("data_foreign").hint("klog cluster up --data DIR takes another place"),
         ClusterError::OnlyVoterEmpty { .. } => {
