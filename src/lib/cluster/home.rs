@@ -288,9 +288,9 @@ pub(super) fn is_same(file: &File, path: &Path) -> bool {
 }
 
 /// Whether an error in reading `path`, which lies under `HOME`, says that this user keeps nothing there. In a container or under `su` that
-/// folder is often somebody else's, or none at all. What can be seen and not read is an error all the same.
+/// folder is often somebody else's, or none at all. Where klog's own folder, in which `path` lies, can be seen, it is an error all the same.
 pub fn is_absent(path: &Path, error: &io::Error) -> bool {
-    let is_hidden = || error.kind() == io::ErrorKind::PermissionDenied && path.symlink_metadata().is_err();
+    let is_hidden = || error.kind() == io::ErrorKind::PermissionDenied && path.parent().is_some_and(|own| own.symlink_metadata().is_err());
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) || is_hidden()
 }
 
@@ -372,6 +372,16 @@ mod tests {
         home.remove().unwrap();
         drop(turn);
         assert!(matches!(waiting.await.unwrap(), Err(ClusterError::Unknown { .. })));
+    }
+
+    /// A verb would else go to other brokers than the profile's.
+    #[test]
+    fn a_folder_of_klog_that_may_not_be_entered_is_not_absent() {
+        let (folder, denied) = (tempfile::tempdir().unwrap(), io::Error::from(io::ErrorKind::PermissionDenied));
+        let path = folder.path().join("klog/config.yaml");
+        assert!(is_absent(&path, &denied));
+        fs::create_dir(folder.path().join("klog")).unwrap();
+        assert!(!is_absent(&path, &denied));
     }
 
     /// Two commands start a new cluster at once: whoever made the folder may come second, and is not to take all away if it fails.
