@@ -191,39 +191,37 @@ async fn when_the_controller_dies_another_takes_over_at_once() {
 
 /// librdkafka's producers wait for ever for a coordinator that is not named any more; admin clients fail over one that is named and not there.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_stopped_is_named_to_librdkafkas_writers_alone() {
-    let mut nodes = Nodes::start(3, &[]).await;
+async fn a_node_that_was_stopped_is_named_to_librdkafka_alone_where_there_are_transactions() {
+    let mut nodes = Nodes::start(3, &["transaction.state.log.num.partitions=1"]).await;
     nodes.open(4).await;
     nodes.until(1, "all serve", |node| node.image().brokers().filter(|broker| !broker.fenced).count() == 4).await;
-    let named = |nodes: &Nodes, by: i32, software: &str, version: &str, topics: Option<&[&str]>| {
+    let named = |nodes: &Nodes, by: i32, software: &str, version: &str| {
         let mut conn = crate::moved_away::connect(nodes, by);
         conn.call(3, &ApiVersionsRequest { client_software_name: software.into(), client_software_version: version.into() });
-        let topic = |name: &&str| k03::RequestTopic { name: Some((*name).into()), ..k03::RequestTopic::default() };
-        let topics = topics.map(|names| names.iter().map(topic).collect());
-        conn.call(12, &MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() }).brokers.len()
+        conn.call(12, &MetadataRequest::default()).brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>()
     };
     nodes.stop(3).await;
     nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
-    for (software, version, topics, count) in [
-        ("librdkafka", "2", Some(&["t"][..]), 4),
-        ("confluent-kafka-python", "2", Some(&["t"]), 4),
-        ("karafka", "v2-librdkafka-v2", Some(&["t"]), 4),
-        ("librdkafka", "2", Some(&[]), 3),
-        ("librdkafka", "2", None, 3),
-        ("apache-kafka-java", "4", Some(&["t"]), 3),
-    ] {
-        assert_eq!(named(&nodes, 1, software, version, topics), count, "nodes that are named to {software} with {topics:?}");
+    assert_eq!(named(&nodes, 1, "librdkafka", "2"), [1, 2, 4]);
+    nodes.ask(1, 2, &FindCoordinatorRequest { key: "x".into(), key_type: 1, ..FindCoordinatorRequest::default() }).await;
+    nodes.until(1, "there are transactions", |node| node.image().topic("__transaction_state").is_some()).await;
+    for (software, version) in [("librdkafka", "2"), ("confluent-kafka-python", "2"), ("karafka", "v2-librdkafka-v2")] {
+        assert_eq!(named(&nodes, 1, software, version), [1, 2, 3, 4], "to {software}");
     }
+    assert_eq!(named(&nodes, 1, "apache-kafka-java", "4"), [1, 2, 4]);
 
     // Who was away does not know since when another one is.
     nodes.stop(4).await;
+    nodes.until(1, "the node is fenced", |node| node.image().broker(id(4)).is_some_and(|broker| broker.fenced)).await;
+    let away = nodes.server(1).node().image();
     nodes.open(3).await;
-    nodes
-        .until(3, "it has caught up", |node| {
-            node.image().brokers().filter(|broker| !broker.fenced).map(|broker| broker.id).eq([1, 2, 3].map(id))
-        })
-        .await;
-    assert_eq!(named(&nodes, 3, "apache-kafka-java", "4", None), 3);
+    assert_eq!(named(&nodes, 3, "apache-kafka-java", "4"), [1, 2, 3]);
+    assert_eq!(named(&nodes, 3, "librdkafka", "2"), [1, 2, 3, 4]);
+
+    // An answer may be in the making while a node comes back.
+    nodes.open(4).await;
+    nodes.until(1, "the node is back", |node| node.image().broker(id(4)).is_some_and(|broker| !broker.fenced)).await;
+    assert!(nodes.server(1).node().metadata.is_named(away.broker(id(4)).unwrap(), true));
     nodes.stop_all().await;
 }
 

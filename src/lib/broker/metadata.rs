@@ -116,7 +116,7 @@ pub struct Seen {
 #[derive(Clone, Copy)]
 struct Lost {
     at: Instant,
-    /// Whether it had said that it stops.
+    /// Whether it had said that it stops, or is not known to have died just then.
     has_stopped: bool,
 }
 
@@ -221,7 +221,7 @@ impl Metadata {
     }
 
     /// Whether a client is told of a node: it serves, or did so until a moment ago. One that was stopped counts only `with_stopped`: librdkafka's
-    /// producer would wait for ever for a group's coordinator that is not named any more, but admin clients would fail to list groups.
+    /// producer would wait for ever for a group's coordinator that is not named any more (its issue 5511), but admin clients fail to list groups.
     pub fn is_named(&self, broker: &Broker, with_stopped: bool) -> bool {
         let lost = || self.lost.read().unwrap_or_else(PoisonError::into_inner).get(&broker.id).copied();
         !broker.fenced || lost().is_some_and(|lost| lost.at.elapsed() < LOST_NAMED_FOR && (with_stopped || !lost.has_stopped))
@@ -230,12 +230,13 @@ impl Metadata {
     fn note_lost(&self, image: &ClusterImage) {
         let (before, now) = (self.image(), Instant::now());
         let mut lost = self.lost.write().unwrap_or_else(PoisonError::into_inner);
-        lost.retain(|id, _| image.broker(*id).is_some_and(|broker| broker.fenced));
+        // One that is back stays, too: an answer may be in the making from an image in which it is not.
+        lost.retain(|_, lost| lost.at.elapsed() < LOST_NAMED_FOR);
         let served = image.brokers().filter(|broker| broker.fenced).filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
         lost.extend(served.map(|was| (was.id, Lost { at: now, has_stopped: was.in_controlled_shutdown })));
-        // What this node caught up with before it was registered anew may have happened long ago.
+        // What this node caught up with before it was registered anew may have happened long ago, or a moment ago.
         if image.broker(self.node_id).map(|me| me.epoch) != before.broker(self.node_id).map(|me| me.epoch) {
-            lost.clear();
+            lost.values_mut().for_each(|lost| lost.has_stopped = true);
         }
     }
 

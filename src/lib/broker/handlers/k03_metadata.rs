@@ -17,6 +17,7 @@ use crate::wire::error::ErrorCode;
 use super::super::context::Context;
 use super::super::quotas::Mutations;
 use super::super::rights::On;
+use super::super::txn::TRANSACTIONS_TOPIC;
 use super::{cluster_operations, controller_id, offline};
 
 /// The first version in which a topic may be asked for by its id.
@@ -47,8 +48,6 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
     let shown = |topic: &Topic| with_operations(topic.name.as_str(), known(&image, topic));
     let may_see = |name: &str| cx.may(AclOperation::Describe, On::Topic(name));
     let creates = (version < CREATION_ASKED_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
-    // A producer asks for its topics; an admin client that is to ask every node, for none or all.
-    let may_await_stopped = cx.is_librdkafka.load(Ordering::Relaxed) && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
     let topics = match asked(version, request.topics) {
         // Who may not know of a topic is not told that it is there.
         Asked::All => image.topics().filter(|topic| may_see(topic.name.as_str()).is_ok()).map(|topic| shown(topic)).collect(),
@@ -79,6 +78,8 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         }
         Asked::Badly(topics) => topics.into_iter().map(bad).collect(),
     };
+    // Nothing in a request tells a transaction's producer from an admin client, so only a cluster without transactions spares the latter.
+    let may_await_stopped = cx.is_librdkafka.load(Ordering::Relaxed) && image.topic(TRANSACTIONS_TOPIC).is_some();
     MetadataResponse {
         // Whom nobody can reach is not shown for long.
         brokers: image
