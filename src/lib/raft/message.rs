@@ -227,7 +227,9 @@ pub(super) fn entry_to_wire(entry: &eraftpb::Entry) -> WireEntry {
 }
 
 pub(super) fn entry_from_wire(wire: WireEntry) -> Result<eraftpb::Entry, RaftError> {
-    let mut entry = eraftpb::Entry { term: number(wire.term)?, index: number(wire.index)?, data: wire.data, ..Default::default() };
+    // An entry stays until the next snapshot, and a part of a connection's buffer would keep all of that.
+    let data = Bytes::copy_from_slice(&wire.data);
+    let mut entry = eraftpb::Entry { term: number(wire.term)?, index: number(wire.index)?, data, ..Default::default() };
     if entry.term == 0 || entry.index == 0 {
         return Err(RaftError::BadMessage { what: "an entry without term or index" });
     }
@@ -274,4 +276,17 @@ pub(super) fn members_from_wire(voters: &[i32], learners: &[i32]) -> Result<eraf
         return Err(RaftError::BadMessage { what: "no voter, or a member that is there twice" });
     }
     Ok((voters, learners).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_keeps_nothing_of_the_buffer_in_which_it_came() {
+        let buffer = Bytes::from(vec![7; 8 << 10]);
+        let entry = entry_from_wire(WireEntry { term: 1, index: 1, change: None, data: buffer.slice(..2) }).expect("is an entry");
+        assert!(buffer.is_unique());
+        assert_eq!(*entry.data, [7, 7]);
+    }
 }
