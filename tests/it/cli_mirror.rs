@@ -2,8 +2,11 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
+use std::time::Instant;
 
 use klog::wire::api::ApiKey;
+use klog::wire::api::k03_metadata::MetadataRequest;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -17,8 +20,11 @@ struct Follower {
 
 impl Follower {
     fn start(from: &str, to: &Node) -> Follower {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        let mut child = command.args(["mirror", from, to.address(), "--follow", "--groups", "g"]).stderr(Stdio::piped()).spawn().unwrap();
+        Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from, to.address(), "--follow", "--groups", "g"]))
+    }
+
+    fn of(command: &mut Command) -> Follower {
+        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let says = Box::new(BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap));
         Follower { child, says }
     }
@@ -229,4 +235,50 @@ fn a_topic_that_is_taken_in_again_goes_on_where_it_was_and_so_do_its_groups() {
     check(&from, &["consume", "t", "-g", "g", "-c", "1"], "3\n");
     let moved = until("the group is moved", LONG, || Some(klog(&to, &["group", "export", "g"], b"").stdout).filter(|out| !out.is_empty()));
     assert_eq!(String::from_utf8_lossy(&moved), "t,0,3\n");
+}
+
+#[test]
+fn topics_that_go_keep_no_new_one_from_being_taken_in() {
+    let (from, to) = (Watched::start(), Node::start());
+    for topic in ["a", "b"] {
+        ok(&from.node, &["produce", topic], b"1\n");
+    }
+    let mut mirror = Follower::start(&from.address, &to);
+    until("it is mirrored", LONG, || (klog(&to, &["consume", "b", "-e"], b"").stdout == b"1\n").then_some(()));
+    from.before(ApiKey::OffsetCommit, |_, node| {
+        node(&["topic", "create", "new"]);
+        node(&["topic", "delete", "a", "-y"]);
+    });
+    mirror.says("deleted in the source: a");
+    ok(&from.node, &["topic", "delete", "b", "-y"], b"");
+    assert_eq!(mirror.says.next().unwrap(), "klog: new in the source: new");
+}
+
+/// Each would cost memory, and time with every fetch.
+#[test]
+fn who_follows_whatever_there_is_forgets_topics_that_are_gone() {
+    let to = Node::start();
+    for words in [&["mirror", "FROM", to.address(), "--follow"][..], &["consume", "-b", "FROM", "-r", "gone|stays|more"]] {
+        let from = Watched::start();
+        for topic in ["gone", "stays", "more"] {
+            ok(&from.node, &["topic", "create", topic], b"");
+        }
+        let (tell, asked) = mpsc::channel();
+        from.answers_some(move |request: MetadataRequest| {
+            drop(tell.send(request.topics.into_iter().flatten().filter_map(|topic| topic.name).collect::<Vec<_>>().join(" ")));
+            None
+        });
+        let hears = |names: &str| {
+            let began = Instant::now();
+            while asked.recv_timeout(LONG).unwrap() != names {
+                assert!(began.elapsed() < LONG / 2, "{words:?} never asks for {names}");
+            }
+        };
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(words.iter().map(|word| word.replace("FROM", &from.address))).args(["-X", "metadata.max.age.ms=50"]);
+        let _running = Follower::of(&mut command);
+        hears("gone more stays");
+        ok(&from.node, &["topic", "delete", "gone", "-y"], b"");
+        hears("more stays");
+    }
 }

@@ -195,6 +195,12 @@ impl Consumer {
         Ok(())
     }
 
+    /// Reads these partitions no more, which were chosen by hand. Where they were is forgotten, and what was read ahead of them does not come.
+    pub fn unassign(&mut self, partitions: &BTreeSet<TopicPartition>) {
+        self.board.state().remove(partitions);
+        self.board.changed.notify_one();
+    }
+
     /// Whether they exist and may be chosen by hand.
     async fn check(&self, partitions: impl Iterator<Item = &TopicPartition>) -> Result<(), ClientError> {
         if self.group.is_some() {

@@ -14,6 +14,10 @@ use super::ends::Plan;
 use super::{Reading, TOLD_AFTER};
 use crate::cmd::place::ASIDE_MAX;
 
+/// After so many looks without it a partition that a pattern had found is forgotten: a minute, unless `metadata.max.age.ms` is set. One that
+/// was only out of sight for less goes on where it was.
+const MISSED_MAX: u32 = 12;
+
 /// Which topics are read.
 #[derive(Clone, Debug)]
 pub enum Wanted {
@@ -29,8 +33,8 @@ pub struct Later {
     wanted: Wanted,
     /// The numbers of the partitions, where not all are wanted.
     only: Option<BTreeSet<i32>>,
-    /// Partitions that are read no more since their topic was deleted.
-    gone: BTreeSet<TopicPartition>,
+    /// Partitions that are read no more since their topic was deleted, and how many looks have missed them since.
+    gone: BTreeMap<TopicPartition, u32>,
     look_at: Instant,
     look: Option<JoinHandle<Result<Arc<Cluster>, ClientError>>>,
 }
@@ -51,16 +55,22 @@ impl Wanted {
 impl Later {
     pub fn new(client: &Client, wanted: Wanted, only: Option<BTreeSet<i32>>) -> Later {
         let look_at = Instant::now() + client.config().metadata_age_max;
-        Later { client: client.clone(), wanted, only, gone: BTreeSet::new(), look_at, look: None }
+        Later { client: client.clone(), wanted, only, gone: BTreeMap::new(), look_at, look: None }
     }
 
     /// The topic of this partition was deleted: it is new when it is there again.
     pub fn gone(&mut self, tp: &TopicPartition) {
-        self.gone.insert(tp.clone());
+        self.gone.insert(tp.clone(), 0);
     }
 
-    /// The partitions that the last look found beside those that are read. It waits for nothing.
-    pub async fn take(&mut self, read: impl FnOnce() -> BTreeSet<TopicPartition>) -> Vec<TopicPartition> {
+    /// Those that are gone for good, each told once. Topics that are named are few; of those that fit a pattern there may be no end.
+    fn take_forgotten(&mut self) -> BTreeSet<TopicPartition> {
+        let is_open = matches!(self.wanted, Wanted::Fitting(_));
+        self.gone.extract_if(.., |_, missed| is_open && MISSED_MAX <= *missed).map(|(tp, _)| tp).collect()
+    }
+
+    /// The partitions that the last look found beside those that are read; `None` until there was another. It waits for nothing.
+    pub async fn take(&mut self, read: impl FnOnce() -> BTreeSet<TopicPartition>) -> Option<Vec<TopicPartition>> {
         let Some(look) = self.look.take_if(|look| look.is_finished()) else {
             if self.look.is_none() && self.look_at <= Instant::now() {
                 let (client, wanted) = (self.client.clone(), self.wanted.clone());
@@ -71,17 +81,18 @@ impl Later {
                     }
                 }));
             }
-            return Vec::new();
+            return None;
         };
         self.look_at = Instant::now() + self.client.config().metadata_age_max;
         // Where nobody answers now, the next look will do.
-        let Ok(Ok(cluster)) = look.await else { return Vec::new() };
+        let cluster = look.await.ok()?.ok()?;
         let read = read();
+        self.gone.values_mut().for_each(|missed| *missed = missed.saturating_add(1));
         let tps = self.wanted.of(&cluster).into_iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
         });
         let tps = tps.filter(|tp| self.only.as_ref().is_none_or(|only| only.contains(&tp.partition.get())));
-        tps.filter(|tp| self.gone.remove(tp) || !read.contains(tp)).collect()
+        Some(tps.filter(|tp| self.gone.remove(tp).is_some() || !read.contains(tp)).collect())
     }
 }
 
@@ -120,7 +131,11 @@ impl Reading<'_> {
     /// Reads what came since it began, from its first record on.
     async fn take_in(&mut self, plan: &mut Plan) {
         let Some(later) = &mut self.later else { return };
-        for tp in later.take(|| self.consumer.assignment()).await {
+        let Some(found) = later.take(|| self.consumer.assignment()).await else { return };
+        let forgotten = later.take_forgotten();
+        self.consumer.unassign(&forgotten);
+        self.first_ends.retain(|tp, _| !forgotten.contains(tp));
+        for tp in found {
             // One whose topic was away goes on where it was: the consumer sees whether it is another topic now, and begins anew.
             let before = self.consumer.position(&tp).map_or(Position::Earliest, Position::At);
             if self.consumer.seek(&tp, before).is_ok() {

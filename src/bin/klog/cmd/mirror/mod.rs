@@ -269,14 +269,14 @@ impl Mirror {
         }
     }
 
-    /// Topics that were made, and partitions that were added, since it began are taken in.
-    fn take_in(&self, relay: &mut Relay<'_>, later: Later<'_>) -> anyhow::Result<()> {
+    /// Topics that were made, and partitions that were added, since it began are taken in, but for those of `left`.
+    fn take_in(&self, relay: &mut Relay<'_>, later: Later<'_>, left: &BTreeSet<TopicName>) -> anyhow::Result<()> {
         self.change_settings()?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let read = relay.partitions();
         let is_new = |topic: &TopicInfo| {
             let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            topic.partitions.iter().any(|partition| !read.contains(&tp(partition)))
+            !left.contains(&topic.name) && topic.partitions.iter().any(|partition| !read.contains(&tp(partition)))
         };
         let topics: Vec<TopicInfo> = later(&source).into_iter().filter(is_new).collect();
         if topics.is_empty() {
@@ -348,19 +348,22 @@ impl Mirror {
         const DELETED: &str = "deleted in the source";
         const REMADE: &str = "made again in the target, and mirrored anew";
         let remade = |topic: &TopicName| target_remade(topic).hint("the same command mirrors it from its start");
+        relay.forget_left();
         let gone = relay.take_gone();
-        let mut has_left = self.leave(relay, settled, &gone, DELETED, deleted)?;
-        has_left |= self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
-        has_left |= self.leave(relay, settled, &self.commit(settled)?, DELETED, deleted)?;
+        let before = relay.partitions();
+        self.leave(relay, settled, &gone, DELETED, deleted)?;
+        self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
+        self.leave(relay, settled, &self.commit(settled)?, DELETED, deleted)?;
         let groups = self.move_groups(settled, moved);
-        // Another broker may still show what was deleted a moment ago.
-        let taken_in = later.filter(|_| !has_left).map_or(Ok(()), |later| self.take_in(relay, later));
+        // These wait for the next time: another broker may still show what was deleted a moment ago.
+        let left: BTreeSet<TopicName> = (&before - &relay.partitions()).into_iter().map(|tp| tp.topic).collect();
+        let taken_in = later.map_or(Ok(()), |later| self.take_in(relay, later, &left));
         // That may have made the target of a topic that has grown: nothing is to get there before its first records.
         self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
         taken_in.and(groups)
     }
 
-    /// Who follows reads these topics no more, until they are taken in again, and says `why`; others fail. Gives whether there were any.
+    /// Who follows reads these topics no more, until they are taken in again, and says `why`; others fail.
     fn leave(
         &self,
         relay: &mut Relay<'_>,
@@ -368,8 +371,8 @@ impl Mirror {
         topics: &BTreeSet<TopicName>,
         why: &str,
         failure: impl Fn(&TopicName) -> Failure,
-    ) -> Result<bool, Failure> {
-        let Some(first) = topics.first() else { return Ok(false) };
+    ) -> Result<(), Failure> {
+        let Some(first) = topics.first() else { return Ok(()) };
         let mut left: Settled = settled.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect();
         if !self.follows {
             // The other topics are not to come twice for it.
@@ -385,7 +388,7 @@ impl Mirror {
         }
         self.forget_settings(|topic| topics.contains(topic));
         self.talk.note(format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
-        Ok(true)
+        Ok(())
     }
 
     fn done(&self, records: u64, bytes: u64, groups: usize, seconds: f64, cut: Option<&Failure>) -> anyhow::Result<()> {

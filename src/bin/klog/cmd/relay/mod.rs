@@ -150,7 +150,6 @@ impl<'a> Relay<'a> {
         noted: &BTreeMap<TopicPartition, (Offset, Trail)>,
     ) -> anyhow::Result<()> {
         let assigned: Vec<(TopicPartition, Position)> = positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
-        let held = self.consumer.assignment();
         self.from.wait(self.consumer.assign_more(&assigned))?;
         for (tp, _, end) in positions {
             self.open.insert(tp.clone());
@@ -167,11 +166,6 @@ impl<'a> Relay<'a> {
         }
         // Whoever follows waits for as long as it takes.
         self.consumer.give_up_after((!self.follows).then_some(LEADERLESS_MAX));
-        // Those of a topic that was left and came again.
-        for (tp, position) in assigned.iter().filter(|(tp, _)| held.contains(tp)) {
-            self.consumer.seek(tp, *position)?;
-            self.consumer.resume(tp);
-        }
         Ok(())
     }
 
@@ -304,7 +298,7 @@ impl<'a> Relay<'a> {
         self.targets.get(source).copied().flatten()
     }
 
-    /// Reads these topics no more, until they are to be read again. What was read ahead of them is still stored, but in no target that
+    /// Reads these topics no more. Until [`Relay::forget_left`] what was read ahead of them is still stored, but in no target that
     /// lacks what came before.
     pub fn leave(&mut self, topics: &BTreeSet<TopicName>) {
         for topic in self.with_remade_target().intersection(topics) {
@@ -314,6 +308,20 @@ impl<'a> Relay<'a> {
         self.ends.keys().filter(|tp| is_left(tp)).for_each(|tp| self.consumer.pause(tp));
         self.open.retain(|tp| !is_left(tp));
         self.ends.retain(|tp, _| !is_left(tp));
+    }
+
+    /// Drops all that is known of the topics that were left: from here on they can be taken in as new ones. Everything has to be settled.
+    pub fn forget_left(&mut self) {
+        let left = &self.consumer.assignment() - &self.partitions();
+        self.consumer.unassign(&left);
+        for tp in &left {
+            self.writers.remove(&tp.topic);
+            self.targets.remove(&tp.topic);
+            self.retention.forget(&tp.topic);
+        }
+        let mut ledger = lock(&self.ledger);
+        ledger.sources.retain(|_, source| !left.contains(source));
+        ledger.trails.retain(|source, _| !left.contains(source));
     }
 
     /// What was read ahead of this topic is not stored, until it is taken in again: it will be read again then.

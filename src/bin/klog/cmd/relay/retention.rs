@@ -28,6 +28,11 @@ impl Retention {
         }
     }
 
+    /// This source is read no more.
+    pub fn forget(&mut self, source: &TopicName) {
+        self.0.remove(source);
+    }
+
     /// A record of that time has gone over: warns, once for each topic, where the target takes it for expired and the source keeps more.
     pub fn check(&mut self, talk: Talk, from: Side<'_>, to: Side<'_>, oldest: WallMs) {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
