@@ -133,7 +133,9 @@ fn a_cluster_that_runs_out_of_sight_is_not_said_to_be_down() {
         return println!("left out: no namespaces of processes here");
     }
     place.cluster("up -d -n 1 --port auto").good();
-    apart(&["cluster", "down"]).unwrap().bad(1, &["is in use", "cannot be seen from here"]);
+    for words in [&["cluster", "down"][..], &["cluster", "stop", "1"]] {
+        apart(words).unwrap().bad(1, &["is in use", "cannot be seen from here"]);
+    }
     place.cluster("status").good();
     place.cluster("down").good();
     apart(&["cluster", "down"]).unwrap().good();

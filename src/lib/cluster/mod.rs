@@ -149,15 +149,14 @@ impl Cluster {
     }
 
     /// Stops nodes cleanly, all at the same time, and kills those that do not stop. Nodes that do not run are left out.
+    /// Fails where one runs that cannot be seen from here, as in another container: only the lock on its data tells of that.
     pub async fn stop(&mut self, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
+        for node in self.state.nodes.iter().filter(|node| ids.contains(&node.id()) && node.alive().is_none()) {
+            if let Err(unseen @ ClusterError::DataTaken { holder: None, .. }) = start::data_is_free(node) {
+                return Err(unseen);
+            }
+        }
         stop(&self.home, &mut self.state, ids).await
-    }
-
-    /// Stops all nodes. Fails where one runs that cannot be seen from here, as in another container: it is not known by its process.
-    pub async fn down(&mut self) -> Result<Vec<Stopped>, ClusterError> {
-        let stopped = self.stop(&self.state.ids()).await?;
-        let is_unseen = |error: &ClusterError| matches!(error, ClusterError::DataTaken { holder: None, .. });
-        self.state.nodes.iter().filter_map(|node| start::data_is_free(node).err()).find(is_unseen).map_or(Ok(stopped), Err)
     }
 
     /// Waits for the end of nodes that were told to stop and still live: whoever told them may have been interrupted meanwhile. To be called
