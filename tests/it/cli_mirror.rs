@@ -282,3 +282,38 @@ fn who_follows_whatever_there_is_forgets_topics_that_are_gone() {
         hears("more stays");
     }
 }
+
+/// What was noted of the topic before would have it pass over the first records.
+#[test]
+fn a_topic_that_is_made_again_while_its_ends_are_asked_for_is_read_from_its_start() {
+    let (from, to) = (Watched::start(), Node::start());
+    ok(&from.node, &["produce", "t"], b"a\nb\n");
+    ok(&to, &["mirror", &from.address, to.address()], b"");
+    let address = from.node.address().to_owned();
+    from.before(ApiKey::ListOffsets, move |request, node| {
+        // The connection ends, so the mirror hears of the new topic before it asks again.
+        request.clear();
+        node(&["topic", "delete", "t", "-y"]);
+        let script = r#"seq 1 5 | "$0" -b "$1" produce -q t"#;
+        assert!(Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_klog"), &address]).status().unwrap().success());
+    });
+    let _mirror = Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", &from.address, to.address(), "--follow"]));
+    until("it is mirrored", LONG, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(b"5\n").then_some(()));
+    check(&to, &["consume", "t", "-e"], "a\nb\n1\n2\n3\n4\n5\n");
+}
+
+#[test]
+fn a_mirror_that_follows_outlives_a_topic_that_shrinks_while_it_is_taken_in() {
+    let (from, to) = (Watched::start(), Node::start());
+    ok(&from.node, &["produce", "b"], b"1\n");
+    let mut mirror = Follower::start(&from.address, &to);
+    until("it is mirrored", LONG, || (klog(&to, &["consume", "b", "-e"], b"").stdout == b"1\n").then_some(()));
+    from.before(ApiKey::ListOffsets, |_, node| {
+        node(&["topic", "delete", "a", "-y"]);
+        node(&["topic", "create", "a", "-p", "1"]);
+    });
+    ok(&from.node, &["topic", "create", "a", "-p", "2"], b"");
+    mirror.says("new in the source: a");
+    ok(&from.node, &["produce", "a"], b"2\n");
+    until("it is mirrored", LONG, || (klog(&to, &["consume", "a", "-e"], b"").stdout == b"2\n").then_some(()));
+}

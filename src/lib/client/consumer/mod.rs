@@ -22,6 +22,7 @@ pub use member::CONSUMER_PROTOCOL;
 
 pub(crate) use crate::wire::consumer_protocol as protocol;
 
+use super::Cluster;
 use super::admin::Membership;
 use super::{Client, ClientError, CommittedOffset, ErrorCode, GroupMetadata, GroupProtocol, OffsetSpec};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
@@ -181,13 +182,14 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions, too; those that are read already go on where they are. Fails where one does not exist.
-    pub async fn assign_more(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
+    /// Reads these partitions, too; those that are read already go on where they are. The positions are of the topics that have these names
+    /// in `as_of`: one that was made again since is told as [`Event::Remade`]. Fails where one does not exist.
+    pub async fn assign_more(&mut self, partitions: &[(TopicPartition, Position)], as_of: &Cluster) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;
         let mut state = self.board.state();
         for (tp, position) in partitions {
             if !state.partitions.contains_key(tp) {
-                state.add(tp, *position);
+                state.add_of(tp, *position, as_of.topic_id(&tp.topic));
             }
         }
         drop(state);

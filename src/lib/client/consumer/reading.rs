@@ -299,6 +299,12 @@ impl State {
         self.partitions.insert(tp.clone(), reading);
     }
 
+    /// The same for one that was not read before, with the topic of which the position is true.
+    pub(super) fn add_of(&mut self, tp: &TopicPartition, position: Position, topic: Option<TopicId>) {
+        self.add(tp, position);
+        self.partitions.entry(tp.clone()).and_modify(|reading| reading.lives = Lives([topic, None]));
+    }
+
     /// The topics that the caller's positions in these partitions are of, where it is known. Until it has heard that one was made again, that is
     /// the one before.
     pub(super) fn topic_ids<'a>(&self, tps: impl Iterator<Item = &'a TopicPartition>, cluster: &Cluster) -> TopicIds {

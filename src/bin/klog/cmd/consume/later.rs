@@ -140,7 +140,7 @@ impl Reading<'_> {
             let before = self.consumer.position(&tp).map_or(Position::Earliest, Position::At);
             if self.consumer.seek(&tp, before).is_ok() {
                 self.consumer.resume(&tp);
-            } else if self.consumer.assign_more(&[(tp.clone(), Position::Earliest)]).await.is_err() {
+            } else if self.consumer.assign_more(&[(tp.clone(), Position::Earliest)], &Cluster::default()).await.is_err() {
                 // One that is gone again is no failure.
                 continue;
             }

@@ -10,6 +10,7 @@ mod topics;
 use std::cell::RefCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -108,7 +109,8 @@ fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
 /// Whether a broker says that there is no such topic.
 fn is_gone(error: &ClientError) -> bool {
     let by_code = matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
-    by_code || matches!(error, ClientError::UnknownTopic { .. })
+    // A partition that was there is missing only from another topic of the name.
+    by_code || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
 }
 
 fn deleted(topic: &TopicName) -> Failure {
@@ -149,6 +151,8 @@ struct Begin {
     positions: Vec<(TopicPartition, Position, Option<Offset>)>,
     /// What earlier runs noted.
     noted: Settled,
+    /// The source with the topics of which that is true.
+    as_of: Arc<Cluster>,
     /// How many offsets there are to go.
     total: i64,
 }
@@ -214,7 +218,8 @@ impl Mirror {
         }
         tps.retain(|tp| !read.contains(tp));
         let mut target = Ends::read(&self.to, &tps)?;
-        let noted = self.noted(&tps, &mut target)?;
+        let as_of = self.from.client.cluster();
+        let noted = self.noted(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let written = if follow { Ends::default() } else { Ends::read(&self.from, &tps)? };
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
@@ -252,14 +257,14 @@ impl Mirror {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
             self.talk.note(format!("the target has records already, and gets all of the source's after them: {names}"));
         }
-        Ok(Begin { positions, noted, total })
+        Ok(Begin { positions, noted, as_of, total })
     }
 
     /// What earlier runs noted of these partitions, as far as it is true of the topics that have their names now, on both sides.
-    fn noted(&self, tps: &[TopicPartition], target: &mut Ends) -> anyhow::Result<Settled> {
+    fn noted(&self, tps: &[TopicPartition], from: &Cluster, target: &mut Ends) -> anyhow::Result<Settled> {
         let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
         let mut noted: Settled = committed.into_iter().map(|(tp, at)| (tp, (at.offset, Trail::decode(&at.metadata)))).collect();
-        let (from, to) = (self.from.client.cluster(), self.to.client.cluster());
+        let to = self.to.client.cluster();
         noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic) && !to.is_remade(&tp.topic, trail.target));
         // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
         noted.retain(|tp, (_, trail)| target.of(tp).is_none_or(|(_, end)| trail.end_min() <= end));
@@ -289,7 +294,11 @@ impl Mirror {
         }
         relay.lead(&routes(&topics))?;
         let begin = self.begin(&topics, &read, true)?;
-        relay.read(&begin.positions, &begin.noted)?;
+        match relay.read(&begin.positions, &begin.noted, &begin.as_of) {
+            // One of them has changed meanwhile: the next checkpoint looks again.
+            Err(error) if is_gone(&error) => return Ok(()),
+            read => read?,
+        }
         let names: BTreeSet<&str> = begin.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
         if !names.is_empty() {
             self.talk.note(format!("new in the source: {}", names.into_iter().collect::<Vec<_>>().join(", ")));
@@ -300,10 +309,10 @@ impl Mirror {
     /// `later` says which topics of a source are wanted, where it goes on for ever.
     fn run(&self, topics: &[TopicInfo], later: Option<Later<'_>>) -> anyhow::Result<()> {
         let follow = later.is_some();
-        let Begin { positions, noted, total } = self.begin(topics, &BTreeSet::new(), follow)?;
+        let Begin { positions, noted, as_of, total } = self.begin(topics, &BTreeSet::new(), follow)?;
         let mut stop = Stop::install(self.talk)?;
         let mut relay = Relay::new(&self.from, &self.to, &routes(topics), None, self.talk)?;
-        relay.read(&positions, &noted)?;
+        relay.read(&positions, &noted, &as_of)?;
         let began = Instant::now();
         let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(total)?), Unit::Records);
         let mut settled = noted;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use klog::client::{
-    ClientError, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
+    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
     Position, Producer, TopicWriter,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
@@ -143,14 +143,15 @@ impl<'a> Relay<'a> {
     }
 
     /// Says what to read, beside what is read already: from where, and up to where. `noted`: where earlier records of these partitions
-    /// went, as far as that is true of the topics that have their names now.
+    /// went. Both are true of the topics that have their names in `as_of`.
     pub fn read(
         &mut self,
         positions: &[(TopicPartition, Position, Option<Offset>)],
         noted: &BTreeMap<TopicPartition, (Offset, Trail)>,
-    ) -> anyhow::Result<()> {
+        as_of: &Cluster,
+    ) -> Result<(), ClientError> {
         let assigned: Vec<(TopicPartition, Position)> = positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
-        self.from.wait(self.consumer.assign_more(&assigned))?;
+        self.from.wait(self.consumer.assign_more(&assigned, as_of))?;
         for (tp, _, end) in positions {
             self.open.insert(tp.clone());
             self.ends.insert(tp.clone(), *end);
@@ -221,6 +222,10 @@ impl<'a> Relay<'a> {
                     // Where its earlier records went, the last of which may be under way, says nothing of these.
                     self.to.wait(self.producer.flush())?;
                     lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
+                    // One that was left meanwhile will be taken in from its start.
+                    for tp in tps.iter().filter(|tp| !self.ends.contains_key(tp)) {
+                        self.writers.remove(&tp.topic);
+                    }
                     if let Some(tp) = tps.into_iter().find(|tp| self.end(tp).is_some()) {
                         return Err(ClientError::Remade { tp }.into());
                     }

@@ -37,6 +37,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open_parallel(session::config(matches, talk)?)?;
     let source = session.wait(session.client.topic_now(&from, false))?;
     let tps = place::partitions_of(&session, from.as_str(), None)?;
+    let as_of = session.client.cluster();
     // Before the target is made: a source that does not answer leaves nothing behind.
     let written = if matches.get_flag("no-records") { Ends::default() } else { Ends::read(&session, &tps)?.whole()? };
     let names = [to.clone()];
@@ -113,7 +114,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Partitions with nothing to copy matter only for their positions.
     let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || *end != start.offset();
     let positions: Vec<_> = tps.iter().filter_map(place).filter(is_wanted).collect();
-    relay.read(&positions, &BTreeMap::new())?;
+    relay.read(&positions, &BTreeMap::new(), &as_of)?;
     if txn.is_some() {
         // From here on a later run knows that the target is this copy's.
         relay.turn()?;
