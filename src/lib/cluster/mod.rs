@@ -149,14 +149,18 @@ impl Cluster {
     }
 
     /// Stops nodes cleanly, all at the same time, and kills those that do not stop. Nodes that do not run are left out.
-    /// Fails where one runs that cannot be seen from here, as in another container: only the lock on its data tells of that.
+    /// Fails, when the others are stopped, where one runs that cannot be seen from here, as in another container: only the lock on its data
+    /// tells of that.
     pub async fn stop(&mut self, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
-        for node in self.state.nodes.iter().filter(|node| ids.contains(&node.id()) && node.alive().is_none()) {
-            if let Err(unseen @ ClusterError::DataTaken { holder: None, .. }) = start::data_is_free(node) {
-                return Err(unseen);
+        let (mut seen, mut unseen) = (Vec::new(), None);
+        for id in ids {
+            match self.state.node(*id).ok().filter(|node| node.alive().is_none()).map(start::data_is_free) {
+                Some(Err(error @ ClusterError::DataTaken { holder: None, .. })) => unseen = unseen.or(Some(error)),
+                Some(_) | None => seen.push(*id),
             }
         }
-        stop(&self.home, &mut self.state, ids).await
+        let stopped = stop(&self.home, &mut self.state, &seen).await?;
+        unseen.map_or(Ok(stopped), Err)
     }
 
     /// Waits for the end of nodes that were told to stop and still live: whoever told them may have been interrupted meanwhile. To be called
