@@ -353,3 +353,22 @@ fn an_offset_behind_an_open_transaction_is_where_reading_begins() {
     until_committed(&node, "t", "a\nb\nc\nd\n");
     check(&node, &["consume", "t", "-g", "g", "-e"], "d\n");
 }
+
+/// Brokers delete positions with their topic, but not one that comes after that.
+#[test]
+fn a_position_that_is_committed_late_is_none_in_the_next_source_of_its_name() {
+    let watched = Watched::start();
+    let (node, copy) = (&watched.node, ["topic", "copy", "a", "b", "--txn", "id"]);
+    ok(node, &["produce", "a"], b"x\ny\n");
+    ok(node, &copy, b"");
+    watched.before(ApiKey::TxnOffsetCommit, |_, node| {
+        node(&["topic", "delete", "a", "-y"]);
+        node(&["topic", "create", "a"]);
+    });
+    // It may notice, or be at its end before.
+    klog(node, &copy, b"");
+    ok(node, &["produce", "a"], b"1\n2\n3\n");
+    fails(&klog(node, &copy, b""), 1, &["exists already", "--append"]);
+    ok(node, &[&copy[..], &["--append"]].concat(), b"");
+    check(node, &["consume", "b", "-e"], "x\ny\n1\n2\n3\n");
+}

@@ -29,6 +29,8 @@ use trail::Trail;
 const POLL: Duration = Duration::from_millis(200);
 /// How long a transaction is open: readers of the target wait for its end.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
+/// What stands between a [`target_note`] and the id of the source, where brokers have ids.
+pub const SOURCE_NOTE: &str = " from ";
 
 /// Where a topic's records go.
 #[derive(Clone, Debug)]
@@ -358,12 +360,15 @@ impl<'a> Relay<'a> {
         let settled: BTreeMap<TopicPartition, (Offset, Trail)> = settled.collect();
         drop(ledger);
         if let Some(group) = &self.positions {
-            // Each position says for which target it holds.
+            // Each position says for which target it holds, and of which source: that may be made again before it is committed.
             let target = |tp: &TopicPartition| {
                 self.writers.get(&tp.topic).map(|(_, route)| target_note(&route.to, self.target(&tp.topic))).unwrap_or_default()
             };
-            let committed = |tp, offset, epoch| CommittedOffset { offset, epoch, metadata: target(tp) };
-            let offsets: Vec<_> = settled.iter().map(|(tp, (at, trail))| (tp.clone(), committed(tp, *at, trail.epoch))).collect();
+            let committed = |tp, offset, trail: &Trail| {
+                let source = trail.topic.map(|id| format!("{SOURCE_NOTE}{id}")).unwrap_or_default();
+                CommittedOffset { offset, epoch: trail.epoch, metadata: target(tp) + &source }
+            };
+            let offsets: Vec<_> = settled.iter().map(|(tp, (at, trail))| (tp.clone(), committed(tp, *at, trail))).collect();
             self.to.wait(async {
                 if !offsets.is_empty() {
                     self.producer.send_offsets(group, &offsets).await?;

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, source_cut, target_note, target_remade};
+use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -100,7 +100,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     ends.tell_held_back(&written, talk);
     for (tp, committed) in &before {
         let Some((start, end)) = ends.of(tp) else { continue };
-        // It is no topic that was made anew: brokers delete positions with their topic.
+        // It is no topic that was made anew: the positions of that are not among these.
         if end < committed.offset {
             return Err(source_cut(tp, committed.offset).into());
         }
@@ -126,7 +126,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Ok(pumped) => pumped,
         Err(error) => {
             relay.abandon();
-            return Err(error);
+            let Some(ClientError::Remade { .. }) = error.downcast_ref() else { return Err(error) };
+            let hint = format!("the new one is copied after klog topic delete {to}; {APPEND}");
+            return Err(crate::exit::explain(&error).hint(hint).into());
         }
     };
     progress.clear();
@@ -144,9 +146,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
     let Some(id) = id else { return Ok(BTreeMap::new()) };
     let mut positions = session.wait(session.client.admin().group_offsets(id, None))?;
-    let note = target_note(to, session.client.cluster().topic_id(to));
-    // Earlier versions noted the name alone.
-    positions.retain(|_, committed| [note.as_str(), to.as_str()].contains(&committed.metadata.as_str()));
+    let cluster = session.client.cluster();
+    let note = target_note(to, cluster.topic_id(to));
+    positions.retain(|tp, committed| {
+        // Earlier versions noted no source, or of the target the name alone.
+        let (target, source) = committed.metadata.split_once(SOURCE_NOTE).unzip();
+        let is_remade = source.zip(cluster.topic_id(&tp.topic)).is_some_and(|(then, now)| then != now.to_string());
+        [note.as_str(), to.as_str()].contains(&target.unwrap_or(&committed.metadata)) && !is_remade
+    });
     Ok(positions)
 }
 
