@@ -22,9 +22,8 @@ pub use member::CONSUMER_PROTOCOL;
 
 pub(crate) use crate::wire::consumer_protocol as protocol;
 
-use super::Cluster;
 use super::admin::Membership;
-use super::{Client, ClientError, CommittedOffset, ErrorCode, GroupMetadata, GroupProtocol, OffsetSpec};
+use super::{Client, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMetadata, GroupProtocol, OffsetSpec};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 use group::{Group, Wanted};
 use member::Member;

@@ -225,8 +225,8 @@ impl<'a> Relay<'a> {
                     self.to.wait(self.producer.flush())?;
                     lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
                     // One that was left meanwhile will be taken in from its start.
-                    for tp in tps.iter().filter(|tp| !self.ends.contains_key(tp)) {
-                        self.writers.remove(&tp.topic);
+                    for tp in &tps - &self.partitions() {
+                        self.write_no_more(&tp.topic);
                     }
                     if let Some(tp) = tps.into_iter().find(|tp| self.end(tp).is_some()) {
                         return Err(ClientError::Remade { tp }.into());
