@@ -42,6 +42,12 @@ impl Drop for Follower {
     }
 }
 
+/// Waits until a topic has these records and no others.
+#[track_caller]
+fn until_it_has(node: &Node, topic: &str, expected: &str) {
+    until("it is mirrored", LONG, || (klog(node, &["consume", topic, "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+}
+
 #[test]
 fn a_topic_that_is_deleted_at_the_wrong_moment_keeps_no_other_from_the_target() {
     // While its settings are read, before its partitions are, and before its ends are.
@@ -63,9 +69,7 @@ fn a_mirror_that_follows_outlives_a_topic_that_it_was_about_to_take_in() {
     let (from, to) = (Watched::start(), Node::start());
     ok(&from.node, &["produce", "b"], b"1\n");
     let mut mirror = Follower::start(&from.address, &to);
-    let mirrored = |expected: &str| {
-        until("it is mirrored", LONG, || (klog(&to, &["consume", "b", "-e"], b"").stdout == expected.as_bytes()).then_some(()));
-    };
+    let mirrored = |expected: &str| until_it_has(&to, "b", expected);
     mirrored("1\n");
     from.before(ApiKey::ListOffsets, |_, node| node(&["topic", "delete", "a", "-y"]));
     ok(&from.node, &["topic", "create", "a"], b"");
@@ -184,9 +188,7 @@ fn a_group_is_not_passed_over_where_the_target_does_not_say_its_end() {
 #[test]
 fn a_mirror_that_follows_outlives_a_source_that_is_away() {
     let (from, to) = (Watched::start(), Node::start());
-    let mirrored = |expected: &str| {
-        until("it is mirrored", LONG, || (klog(&to, &["consume", "t", "-e"], b"").stdout == expected.as_bytes()).then_some(()));
-    };
+    let mirrored = |expected: &str| until_it_has(&to, "t", expected);
     ok(&from.node, &["produce", "t"], b"1\n");
     let mut mirror = Follower::start(&from.address, &to);
     mirrored("1\n");
@@ -244,7 +246,7 @@ fn topics_that_go_keep_no_new_one_from_being_taken_in() {
         ok(&from.node, &["produce", topic], b"1\n");
     }
     let mut mirror = Follower::start(&from.address, &to);
-    until("it is mirrored", LONG, || (klog(&to, &["consume", "b", "-e"], b"").stdout == b"1\n").then_some(()));
+    until_it_has(&to, "b", "1\n");
     from.before(ApiKey::OffsetCommit, |_, node| {
         node(&["topic", "create", "new"]);
         node(&["topic", "delete", "a", "-y"]);
@@ -307,7 +309,7 @@ fn a_mirror_that_follows_outlives_a_topic_that_shrinks_while_it_is_taken_in() {
     let (from, to) = (Watched::start(), Node::start());
     ok(&from.node, &["produce", "b"], b"1\n");
     let mut mirror = Follower::start(&from.address, &to);
-    until("it is mirrored", LONG, || (klog(&to, &["consume", "b", "-e"], b"").stdout == b"1\n").then_some(()));
+    until_it_has(&to, "b", "1\n");
     from.before(ApiKey::ListOffsets, |_, node| {
         node(&["topic", "delete", "a", "-y"]);
         node(&["topic", "create", "a", "-p", "1"]);
@@ -315,5 +317,5 @@ fn a_mirror_that_follows_outlives_a_topic_that_shrinks_while_it_is_taken_in() {
     ok(&from.node, &["topic", "create", "a", "-p", "2"], b"");
     mirror.says("new in the source: a");
     ok(&from.node, &["produce", "a"], b"2\n");
-    until("it is mirrored", LONG, || (klog(&to, &["consume", "a", "-e"], b"").stdout == b"2\n").then_some(()));
+    until_it_has(&to, "a", "2\n");
 }
