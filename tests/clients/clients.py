@@ -6,13 +6,13 @@ confluent_kafka (librdkafka), kafka-python (pure Python) and aiokafka.
              [--rf 1] [--timeout 180] [--skip FILE] [--chaos]
 
 --chaos: nodes die and come back meanwhile. Producers are idempotent, checks of acks=0 and 1 are left out, and a check that ends by an error that
-its client calls retriable begins anew, three times at most; any other error fails it. What is rightly different while a node is dead is asked
-for again (`eventually`).
+its client calls retriable begins anew when all nodes are back, three times at most; any other error fails it. What is rightly different while a
+node is dead is asked for again (`eventually`).
 
 FILE has lines 'NAME -- WHY': checks to leave out, each named as SKIP. Each other check prints PASS/FAIL; the last line is 'N passed, N failed'; exit code 1 if any failed.
 Every check makes its own topics and groups, so an existing broker can be used and runs can repeat.
 """
-import argparse, asyncio, os, sys, threading, time, traceback, uuid, random, zlib
+import argparse, asyncio, os, socket, sys, threading, time, traceback, uuid, random, zlib
 
 ap = argparse.ArgumentParser()
 ap.add_argument('broker', nargs='?', default='127.0.0.1:9092')
@@ -30,6 +30,9 @@ CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 CHECKS = []
 PATIENCE = 60  # seconds that anything may take: a machine may be slow, and stand still for a while
 SAFE = dict(enable_idempotence=True, acks='all') if A.chaos else {}  # what Python's own producers take
+# A member whose LeaveGroup dies with its coordinator stays until its session ends, and each new coordinator begins that anew. Under --chaos one
+# lasts for twelve seconds at most.
+SESSION_MS = 10000 if A.chaos else 30000
 _n = 0
 
 
@@ -94,6 +97,8 @@ def eventually(f, want, what=''):
 # ------------------------------------------------------------------ confluent_kafka (librdkafka)
 def conf(**kw):
     c = {'bootstrap.servers': B, 'socket.timeout.ms': 15000, 'log_level': 2}
+    if 'group_id' in kw and 'group_protocol' not in kw:
+        c['session.timeout.ms'] = SESSION_MS
     c.update({k.replace('_', '.'): v for k, v in kw.items()})
     return c
 
@@ -461,13 +466,12 @@ def _rebalance(strategy=None, **extra):
     committed before such a step may come to it again after it."""
     k = ck()
     t, g = mk(6), name('g')
-    cf = conf(group_id=g, auto_offset_reset='earliest', enable_auto_commit=True, auto_commit_interval_ms=200)
+    cf = conf(group_id=g, auto_offset_reset='earliest', enable_auto_commit=True, auto_commit_interval_ms=200, **extra)
     if strategy:
         cf['partition.assignment.strategy'] = strategy
     if 'group_protocol' not in extra:
         cf['session.timeout.ms'] = 10000
         cf['heartbeat.interval.ms'] = 500
-    cf.update({a.replace('_', '.'): b for a, b in extra.items()})
     cs = [k.Consumer(dict(cf, **{'client.id': f'c{i}'})) for i in (0, 1)]
     journal = []  # (member, what came to it) in order: a message as (partition, offset), a step of a rebalance as text
     stop = threading.Event()
@@ -891,6 +895,15 @@ def kp_reader(*topics, **kw):
     return KafkaConsumer(*topics, **kp(auto_offset_reset='earliest', consumer_timeout_ms=PATIENCE * 1000, enable_auto_commit=False, **kw))
 
 
+def kp_member(topic, group):
+    c = kp_reader(topic, group_id=group, session_timeout_ms=SESSION_MS)
+    if A.chaos:
+        # Version 3.0.12 forgets that it is joining where the coordinator dies at a SyncGroup that new metadata caused, and reads nothing any more.
+        member, needs = c._coordinator, c._coordinator.need_rejoin
+        member.need_rejoin = lambda: member.rejoining or needs()
+    return c
+
+
 def kp_read(c, n):
     got = []
     for m in c:
@@ -937,7 +950,7 @@ def _():
         p.send(t, value=b'%d' % i, partition=i % 2, timestamp_ms=1_700_000_000_000 + i)
     p.flush(PATIENCE)
     p.close()
-    c = kp_reader(t, group_id=g, session_timeout_ms=30000)
+    c = kp_member(t, g)
     kp_read(c, 60)
     c.commit()
     tp = TopicPartition(t, 0)
@@ -949,7 +962,7 @@ def _():
     p = kp_producer(**SAFE)
     p.send(t, value=b'new', partition=1).get(PATIENCE)
     p.close()
-    c = kp_reader(t, group_id=g, session_timeout_ms=30000)
+    c = kp_member(t, g)
     m = next(iter(c))
     eq((m.partition, m.offset, m.value), (1, 30, b'new'), 'resumed')
     c.close()
@@ -1045,7 +1058,7 @@ def _():
     async def go():
         from aiokafka import AIOKafkaProducer, AIOKafkaConsumer, TopicPartition
         t, g = mk(4), name('g')
-        kw = dict(bootstrap_servers=B, group_id=g, auto_offset_reset='earliest', enable_auto_commit=False, session_timeout_ms=30000, heartbeat_interval_ms=500, metadata_max_age_ms=5000)
+        kw = dict(bootstrap_servers=B, group_id=g, auto_offset_reset='earliest', enable_auto_commit=False, session_timeout_ms=SESSION_MS, heartbeat_interval_ms=500, metadata_max_age_ms=5000)
         c1, c2 = AIOKafkaConsumer(t, **kw), AIOKafkaConsumer(t, **kw)
         await c1.start()
         await c2.start()
@@ -1146,6 +1159,13 @@ def retriable(e):
     return getattr(e, 'retriable', False) is True or callable(name) and name() in LIBRDKAFKA_RETRIABLE
 
 
+def all_are_back():
+    """Waits until each broker answers. librdkafka would find that out late, when the next one is about to die."""
+    for host, _, port in (b.rpartition(':') for b in B.split(',')):
+        until(lambda: socket.create_connection((host, int(port))).close() is None, f'a connection to {host}:{port}')
+    everywhere(lambda topics: True, 'an answer')
+
+
 def isolated(f, tmo):
     """Run one check in a forked child: a client library that aborts or hangs fails that check only.
     Returns None, or why it failed. The parent never opens a client, so the fork is safe."""
@@ -1198,6 +1218,10 @@ def isolated(f, tmo):
     return f'client process died: signal {os.WTERMSIG(st)}' if os.WIFSIGNALED(st) else f'client process exit {os.WEXITSTATUS(st)}'
 
 
+def brief(why):
+    return why if A.v else ' '.join(why.split())[:300]
+
+
 def main():
     import logging
     logging.disable(logging.CRITICAL)
@@ -1229,17 +1253,20 @@ def main():
         if A.chaos and 'acks=1' in title:
             print(f'SKIP {lib}: {title} -- a node that dies may take such records with it', flush=True)
             continue
-        for _ in range(3 if A.chaos else 1):
-            why = isolated(f, tmo or A.timeout)
+        why = isolated(f, tmo or A.timeout)
+        for _ in range(2 if A.chaos else 0):
             if why is None or not why.startswith('retriable '):
                 break
+            print(f'again {lib}: {title} -- {brief(why)}', flush=True)
+            # A check that fails fast would use up its tries while the same node is dead.
+            why = isolated(all_are_back, A.timeout) or isolated(f, tmo or A.timeout)
         dt = time.time() - t0
         if why is None:
             ok += 1
             print(f'PASS {lib}: {title} ({dt:.1f}s)', flush=True)
         else:
             bad += 1
-            print(f"FAIL {lib}: {title} ({dt:.1f}s) -- {' '.join(why.split())[:300] if not A.v else why}", flush=True)
+            print(f"FAIL {lib}: {title} ({dt:.1f}s) -- {brief(why)}", flush=True)
     print(f'{ok} passed, {bad} failed', flush=True)
     os._exit(1 if bad else 0)
 
