@@ -15,6 +15,7 @@ use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::cli_records::ok;
+use crate::cluster_local::Place;
 use crate::monitor::{get, http_address};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
@@ -264,15 +265,41 @@ fn what_makes_room_needs_none() {
     ok(&node, &["topic", "delete", TOPIC, "-y"], b"");
 }
 
+fn limit_files(pid: u32, bytes_max: Option<u64>) {
+    prlimit(Pid::from_raw(pid.cast_signed()), Resource::Fsize, Rlimit { current: bytes_max, maximum: None }).unwrap();
+}
+
 #[test]
-fn a_limit_on_the_size_of_files_ends_no_node() {
+fn a_limit_on_the_size_of_files_ends_no_node_and_is_told_once() {
     let node = Node::start();
     ok(&node, &["topic", "create", TOPIC], b"");
-    let limit = Rlimit { current: Some(1 << 20), maximum: None };
-    prlimit(Pid::from_raw(node.pid().cast_signed()), Resource::Fsize, limit).unwrap();
+    limit_files(node.pid(), Some(1 << 20));
     let mut raw = Raw::connect(node.address()).unwrap();
     assert_eq!([(); 2].map(|()| produce(&mut raw, 700_000).0), [ErrorCode::None, ErrorCode::KafkaStorageError]);
     assert_eq!(readable(&mut raw, 0), 1);
+    assert_eq!(produce(&mut raw, 700_000).0, ErrorCode::KafkaStorageError);
+    let told = format!("{TOPIC}-0 cannot be written: File too large");
+    until("it says why", LONG / 4, || node.stderr().contains(&told).then_some(()));
+    assert_eq!(node.stderr().matches(&told).count(), 1);
+}
+
+#[test]
+fn a_follower_says_why_it_stays_behind_and_catches_up_when_that_is_over() {
+    let place = Place::new();
+    place.cluster("up -d -n 2 --port auto").good();
+    place.words(&format!("topic create {TOPIC} --assign 1:2")).good();
+    let nodes = &place.status()["nodes"];
+    let follower = nodes[1]["pid"].as_u64().unwrap().try_into().unwrap();
+    limit_files(follower, Some(1 << 20));
+    let mut raw = Raw::connect(nodes[0]["address"].as_str().unwrap()).unwrap();
+    until("the leader has two batches", LONG, || {
+        raw.send(9, &ProduceRequest { acks: 1, ..request(700_000) }).unwrap();
+        (answer(&mut raw) == (ErrorCode::None, 1)).then_some(())
+    });
+    let told = format!("{TOPIC}-0 cannot be copied from its leader: File too large");
+    until("it says why", LONG / 4, || place.cluster("logs 2").stdout.contains(&told).then_some(()));
+    limit_files(follower, None);
+    until("both are committed", LONG, || (readable(&mut raw, 0) == 2).then_some(()));
 }
 
 /// As one that turns read-only does, which not every machine lets a test bring about.

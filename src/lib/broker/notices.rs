@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::client::peer::Refused;
 use crate::log::FolderError;
-use crate::types::{BrokerId, Offset};
+use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
 
 /// Empty nodes that are a majority found a cluster of their own.
@@ -36,6 +36,8 @@ pub(super) enum Notice {
     Waits(String),
     #[error("{}: a file of the log is gone, and readers are refused: put it back. A start makes indexes again, but passes over a missing segment", folder.display())]
     Vanished { folder: PathBuf },
+    #[error("{tp} cannot be {what}: {why}. Other partitions that fail so will not be named")]
+    Failed { tp: TopicPartition, what: Work, why: String },
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]
@@ -46,6 +48,17 @@ pub(super) enum Notice {
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
     Crowded(usize),
+}
+
+/// What a log was to be when the system refused.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(super) enum Work {
+    #[error("written")]
+    Write,
+    #[error("copied from its leader")]
+    Copy,
+    #[error("read")]
+    Read,
 }
 
 /// Why a connection is ended of which the client learns no more than that. The words have nothing of a client's choosing, so there are few.
@@ -84,7 +97,7 @@ pub struct Notices {
 
 #[derive(Debug, Default)]
 struct State {
-    /// There are no more than folders, files, nodes and reasons to send a client away.
+    /// There are no more than folders, files, nodes, errors of the system and reasons to send a client away.
     known: BTreeSet<String>,
     unsaid: Vec<String>,
 }
@@ -95,11 +108,21 @@ impl Notices {
     }
 
     pub(super) fn add(&self, notice: &Notice) {
-        let (words, mut state) = (notice.to_string(), self.state());
-        if state.known.insert(words.clone()) {
-            state.unsaid.push(words);
+        self.add_as(notice.to_string(), notice);
+    }
+
+    fn add_as(&self, known_by: String, notice: &Notice) {
+        let mut state = self.state();
+        if state.known.insert(known_by) {
+            state.unsaid.push(notice.to_string());
             self.added.notify_one();
         }
+    }
+
+    /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
+    pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &std::io::Error) {
+        let cause = format!("{what:?} {:?} {:?}", why.kind(), why.raw_os_error());
+        self.add_as(cause, &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
     }
 
     pub(super) fn sent_away(&self, why: Unwelcome) {

@@ -18,6 +18,7 @@ use crate::replica::{Acks, Assignment, Effect, Event, IsrAnswer, Outcome, Refusa
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, ProducerStamp};
 
+use super::notices::{Notices, Work};
 use super::replication::{IsrProposal, IsrProposals};
 use super::watch::{Watch, Watches};
 
@@ -42,6 +43,7 @@ pub struct Partition {
     rolled: Arc<Notify>,
     /// See [`Partition::flush_turn`].
     flushing: tokio::sync::Mutex<()>,
+    notices: Arc<Notices>,
 }
 
 #[derive(Debug)]
@@ -148,8 +150,8 @@ pub struct Marks {
 }
 
 impl Partition {
-    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk.
-    pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>) -> Partition {
+    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk, `notices` why it cannot be written.
+    pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>, notices: Arc<Notices>) -> Partition {
         let rules = log.config().rules(true);
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
         let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
@@ -171,6 +173,7 @@ impl Partition {
             rules: RwLock::new(Arc::new(rules)),
             rolled,
             flushing: tokio::sync::Mutex::default(),
+            notices,
         }
     }
 
@@ -196,8 +199,17 @@ impl Partition {
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock_to_append();
         // A log that fails here takes nothing more, and `publish` tells those whose batches they were.
-        let _ = state.publish();
+        if let Err(error) = state.publish() {
+            self.notices.failed(&self.tp, Work::Write, &error);
+        }
         state
+    }
+
+    /// Tells the operator where it was the system that refused: a producer gets a code that does not say why, and of a follower nobody hears.
+    fn note_failure(&self, what: Work, error: &AppendError) {
+        if let AppendError::Io(error) = error {
+            self.notices.failed(&self.tp, what, error);
+        }
     }
 
     fn lock_to_append(&self) -> MutexGuard<'_, State> {
@@ -251,7 +263,8 @@ impl Partition {
         let segments_count = log.segments_count();
         // The last one is written with those that were gathered before it.
         let together = more || log.has_gathered();
-        let appended = if together { log.gather_as_leader(batch, epoch, now)? } else { log.append_as_leader(batch, epoch, now)? };
+        let appended = if together { log.gather_as_leader(batch, epoch, now) } else { log.append_as_leader(batch, epoch, now) };
+        let appended = appended.inspect_err(|error| self.note_failure(Work::Write, error))?;
         let needs_flush = log.flush_due(now);
         // A batch that is sent again stands in the log, and no sync can vouch for it any more.
         if needs_flush && log.is_poisoned() {
@@ -263,7 +276,7 @@ impl Partition {
             state.step(tick, Event::Appended { end });
         }
         if !more {
-            state.publish().map_err(AppendError::from)?;
+            state.publish().map_err(AppendError::from).inspect_err(|error| self.note_failure(Work::Write, error))?;
         }
         let log = state.log.as_mut().ok_or(WriteError::Gone)?;
         let log_start = log.start();

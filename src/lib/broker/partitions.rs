@@ -22,7 +22,7 @@ use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
 use super::groups::OFFSETS_TOPIC;
-use super::notices::{Notice, Notices};
+use super::notices::{Notice, Notices, Work};
 use super::partition::Partition;
 use super::replication::Replication;
 use super::txn::TRANSACTIONS_TOPIC;
@@ -100,7 +100,7 @@ pub struct Partitions {
     /// Told by a partition whose closed segments are not on the disk.
     rolled: Arc<Notify>,
     notes: Notes,
-    notices: Notices,
+    notices: Arc<Notices>,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
 }
@@ -165,7 +165,7 @@ impl Partitions {
         Partitions {
             me,
             notes: Notes::new(Arc::clone(&folder)),
-            notices: Notices::default(),
+            notices: Arc::default(),
             folder,
             table: RwLock::default(),
             replication: Replication::default(),
@@ -230,10 +230,12 @@ impl Partitions {
         self.removable.notify_one();
     }
 
-    /// A partition could not be read. Clients learn no more than that; where somebody has deleted files, the operator is told.
+    /// A partition could not be read. Clients learn no more than that; the operator is told why.
     pub(super) fn note_unreadable(&self, partition: &Partition, error: &std::io::Error) {
-        // That all of the folder is away is told otherwise, and passes.
-        if error.kind() == std::io::ErrorKind::NotFound && self.folder.check_in_place().is_ok() {
+        if error.kind() != std::io::ErrorKind::NotFound {
+            self.notices.failed(partition.tp(), Work::Read, error);
+        } else if self.folder.check_in_place().is_ok() {
+            // That all of the folder is away is told otherwise, and passes.
             self.notices.add(&Notice::Vanished { folder: self.folder.partition(partition.tp()) });
         }
     }
@@ -485,7 +487,8 @@ impl Partitions {
         let rules = ReplicaRules { min_in_sync: config.topic.min_insync_replicas, lag_ms_max };
         let marks = LogMarks { start: log.start(), high_watermark: at(&noted.marks), end: log.end() };
         let replica = Replica::new(self.me, clock.tick(), assignment, rules, marks);
-        Ok(Arc::new(Partition::new(log, replica, Arc::clone(&self.replication.proposals), Arc::clone(&self.rolled))))
+        let proposals = Arc::clone(&self.replication.proposals);
+        Ok(Arc::new(Partition::new(log, replica, proposals, Arc::clone(&self.rolled), Arc::clone(&self.notices))))
     }
 
     /// Notes how far each log is on the disk and where it begins, so that the next start reads little again.

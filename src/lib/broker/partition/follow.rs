@@ -6,6 +6,7 @@ use crate::log::{AppendError, Log, LogError};
 use crate::replica::{CopyAsk, Event, LeaderSaid, Todo};
 use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
 
+use super::super::notices::Work;
 use super::upkeep::Chores;
 use super::{Partition, State};
 
@@ -113,7 +114,7 @@ impl Partition {
                 let appended = log.append_as_follower(batches, now);
                 let chores = Chores::after_append(log, segments_count, now);
                 state.log_grown(tick, asked.from);
-                appended?;
+                appended.inspect_err(|error| self.note_failure(Work::Copy, error))?;
                 state.step(tick, Event::Learned { high_watermark, start: log_start });
                 let has_trimmed = state.log.as_ref().is_some_and(|log| start < log.start());
                 drop(guard);
@@ -122,6 +123,9 @@ impl Partition {
             }
         };
         state.log_cut(tick);
+        if let Err(LogError::Io { source, .. }) = &moved_back {
+            self.notices.failed(&self.tp, Work::Copy, source);
+        }
         // After an unclean election. The next start would take the mark that is noted for the sign of a loss.
         let is_mark_back = state.replica.high_watermark() < committed;
         Ok(if moved_back? || is_mark_back { Copied::NoteRecoveryPoint } else { Copied::AskOn })
