@@ -26,7 +26,8 @@ const OLD_LOG: &str = "klog-metadata.log";
 const KAFKAS_LOG: &str = "__cluster_metadata-0";
 /// How long clients are still told of a node that was lost: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
 /// (2.10 and later) takes a node that is not named any more for removed, and a partition whose new leader is named in the same answer then
-/// rests for a second.
+/// rests for a second. Consumers of kafkajs and platformatic fail where a node is missing that is back a second later, and so does Java's
+/// `listTransactions`: that weighs more than the admin calls that turn to it in vain.
 const LOST_NAMED_FOR: Duration = Duration::from_secs(9);
 
 /// Why the node's metadata cannot be used.
