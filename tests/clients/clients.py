@@ -129,6 +129,19 @@ def listed_offset(tp, spec, **kw):
     return found
 
 
+def group_offsets(g, t, parts):
+    """(topic, partition, offset) of what a group has committed. librdkafka 2.16's admin client dies of SIGSEGV where the coordinator changes
+    during that question, so under --chaos a consumer asks."""
+    k = ck()
+    if A.chaos:
+        c = k.Consumer(conf(group_id=g, enable_auto_commit=False))
+        found = [p for p in c.committed([k.TopicPartition(t, p) for p in range(parts)], 20) if p.offset != k.OFFSET_INVALID]
+        c.close()
+    else:
+        found = adm().list_consumer_group_offsets([k.ConsumerGroupTopicPartitions(g)], request_timeout=15)[g].result(20).topic_partitions
+    return [(p.topic, p.partition, p.offset) for p in found]
+
+
 def everywhere(f, what):
     """Waits until f holds for the topics that each broker shows to a new client: they hear of changes one after the other."""
     from confluent_kafka.admin import AdminClient
@@ -493,8 +506,7 @@ def _rebalance(strategy=None, **extra):
         return len({what for _, what in journal if not isinstance(what, str)})
 
     def committed():
-        of_group = adm().list_consumer_group_offsets([k.ConsumerGroupTopicPartitions(g)], request_timeout=15)[g].result(20)
-        return sum(p.offset for p in of_group.topic_partitions)
+        return sum(offset for _, _, offset in group_offsets(g, t, 6))
 
     def again(settled):
         """Messages that came again after they were committed, or to a member that took no step of a rebalance since."""
@@ -603,11 +615,9 @@ def _():
     kerr(a.delete_consumer_groups([g])[g], 'NON_EMPTY_GROUP')
     c.close()
     until(lambda: a.describe_consumer_groups([g])[g].result(20).state.name == 'EMPTY', 'group empty')
-    r = a.list_consumer_group_offsets([ConsumerGroupTopicPartitions(g)])[g].result(20)
-    eq([(p.topic, p.partition, p.offset) for p in r.topic_partitions], [(t, 0, 10)], 'offsets')
+    eq(group_offsets(g, t, 1), [(t, 0, 10)], 'offsets')
     a.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(g, [k.TopicPartition(t, 0, 4)])])[g].result(20)
-    r = a.list_consumer_group_offsets([ConsumerGroupTopicPartitions(g)])[g].result(20)
-    eq(r.topic_partitions[0].offset, 4, 'altered')
+    eq(group_offsets(g, t, 1), [(t, 0, 4)], 'altered')
     a.delete_consumer_groups([g])[g].result(20)
     assert g not in [x.group_id for x in a.list_consumer_groups().result(20).valid]
     kerr(a.delete_consumer_groups([g])[g], 'GROUP_ID_NOT_FOUND')
