@@ -526,13 +526,25 @@ fn partitions_of_which_nobody_knows_the_node_are_left_alone() {
     data.fails("serve --listen 127.0.0.1:0 --data", "no meta.properties");
 }
 
-#[test]
-fn a_file_that_vanishes_under_a_node_is_told() {
+/// Waits until a node says `words` of a segment to which `harm` was done while it ran.
+fn is_told_when_read(harm: impl FnOnce(&Path), words: &str) {
     let data = Data::of_segments();
     let node = data.start(&[]);
-    fs::remove_file(data.file(3, "log")).unwrap();
+    harm(&data.file(3, "log"));
     let mut consume = Command::new(env!("CARGO_BIN_EXE_klog"));
     let mut reader = consume.args(["-b", node.address(), "consume", "t", "-o", "3", "--timeout", "30s"]).spawn().unwrap();
-    has_said(&node, "t-0: a file of the log is gone");
+    has_said(&node, words);
     reader.kill().and_then(|()| reader.wait()).unwrap();
+}
+
+#[test]
+fn a_file_that_vanishes_under_a_node_is_told() {
+    is_told_when_read(|file| fs::remove_file(file).unwrap(), "t-0: a file of the log is gone");
+}
+
+#[test]
+fn a_file_that_cannot_be_opened_is_told_with_the_reason() {
+    // A link to itself: taking its permissions away would not keep root out.
+    let harm = |file: &Path| fs::remove_file(file).and_then(|()| symlink(file, file)).unwrap();
+    is_told_when_read(harm, "t-0 cannot be read: Too many levels of symbolic links");
 }
