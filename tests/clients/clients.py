@@ -6,7 +6,7 @@ confluent_kafka (librdkafka), kafka-python (pure Python) and aiokafka.
              [--rf 1] [--timeout 180] [--skip FILE] [--chaos]
 
 --chaos: nodes die and come back meanwhile. Producers are idempotent, checks of acks=0 and 1 are left out, and a check that ends by an error that
-its client calls retriable begins anew when all nodes are back, three times at most; any other error fails it. What is rightly different while a
+its client calls retriable begins anew when all nodes are back, twice at most; any other error fails it. What is rightly different while a
 node is dead is asked for again (`eventually`).
 
 FILE has lines 'NAME -- WHY': checks to leave out, each named as SKIP. Each other check prints PASS/FAIL; the last line is 'N passed, N failed'; exit code 1 if any failed.
@@ -30,8 +30,8 @@ CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 CHECKS = []
 PATIENCE = 60  # seconds that anything may take: a machine may be slow, and stand still for a while
 SAFE = dict(enable_idempotence=True, acks='all') if A.chaos else {}  # what Python's own producers take
-# A member whose LeaveGroup dies with its coordinator stays until its session ends, and each new coordinator begins that anew. Under --chaos one
-# lasts for twelve seconds at most.
+# A member whose LeaveGroup dies with its coordinator stays until its session ends, and each new coordinator begins that anew. Under --chaos a
+# coordinator lasts for about twelve seconds at most, so a longer session would never end.
 SESSION_MS = 10000 if A.chaos else 30000
 _n = 0
 
