@@ -123,6 +123,11 @@ fn groups() {
 }
 
 #[test]
+fn files_as_people_save_them() {
+    check("files");
+}
+
+#[test]
 fn nodes() {
     check("serve");
 }

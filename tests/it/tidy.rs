@@ -18,7 +18,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("group", &["types", "wire", "config", "access"]),
     ("txn", &["types", "wire", "config"]),
     ("inspect", &["types", "os", "wire", "log"]),
-    ("client", &["types", "wire", "access"]),
+    ("client", &["types", "wire", "config", "access"]),
     ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "client"]),
     ("cluster", &["types", "os", "wire", "config", "client"]),
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn"]),

@@ -102,7 +102,7 @@ impl Profiles {
     }
 
     fn read_from(path: &Path) -> anyhow::Result<Profiles> {
-        match std::fs::read_to_string(path) {
+        match klog::config::text::read(path) {
             Ok(text) => Profiles::parse(&text).with_context(|| path.display().to_string()),
             Err(error) if klog::cluster::is_absent(path, &error) => Ok(Profiles::default()),
             Err(error) => Err(error).with_context(|| path.display().to_string()),

@@ -7,5 +7,6 @@ pub mod input;
 pub mod internal;
 pub mod jsonl;
 pub mod offsets;
+pub mod positions;
 pub mod row;
 pub mod time;

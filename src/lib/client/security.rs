@@ -2,7 +2,6 @@
 //! Must never know what is said over the connection.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
@@ -17,6 +16,11 @@ use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{CertificateError, ClientConfig as TlsConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use crate::access::{Password, SaslMechanism, subject_of};
+use crate::config::text;
+
+/// Java's programs have their certificates in JKS or PKCS #12.
+const NOT_PEM: &str = "it is not in PEM, which `keytool -list -rfc -keystore FILE` writes of a trust store, \
+                       `openssl pkcs12 -nodes -in FILE` of a key store, and `openssl x509 -inform der -in FILE` of a certificate";
 
 /// What is set about security, by Kafka's names and librdkafka's.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -88,9 +92,19 @@ pub(crate) fn bad(error: impl std::fmt::Display, place: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, format!("{place}: {error}"))
 }
 
+/// What a file says that is to be in PEM.
+fn pem(file: &str) -> io::Result<Vec<u8>> {
+    let bytes = std::fs::read(file).map_err(|error| bad(error, file))?;
+    match text::decode(&bytes) {
+        Ok(text) => Ok(text.into_bytes()),
+        // What stands around the blocks may be in any encoding (RFC 7468, section 2).
+        Err(_) if memchr::memmem::find(&bytes, b"-----BEGIN ").is_some() => Ok(bytes),
+        Err(_) => Err(bad(NOT_PEM, file)),
+    }
+}
+
 fn certificates(file: &str) -> io::Result<Vec<CertificateDer<'static>>> {
-    let read = CertificateDer::pem_file_iter(Path::new(file)).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let all = read.map_err(|error| bad(error, file))?;
+    let all = CertificateDer::pem_slice_iter(&pem(file)?).collect::<Result<Vec<_>, _>>().map_err(|error| bad(error, file))?;
     if all.is_empty() { Err(bad("there is no certificate in PEM in it", file)) } else { Ok(all) }
 }
 
@@ -133,7 +147,7 @@ fn tls_config(config: &SecurityConfig) -> io::Result<TlsConfig> {
 
 /// One's own certificate, with those that vouch for it, and the key to it.
 pub(crate) fn certificate_and_key(file: &str, key_file: &str) -> io::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
-    let key = PrivateKeyDer::from_pem_file(Path::new(key_file));
+    let key = PrivateKeyDer::from_pem_slice(&pem(key_file)?);
     let key = key.map_err(|error| bad(format!("no key in PEM that is not encrypted ({error})"), key_file))?;
     Ok((certificates(file)?, key))
 }

@@ -12,7 +12,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -109,7 +108,7 @@ impl PortChoice {
 impl Description {
     /// Reads the file.
     pub fn read(path: &Path) -> Result<Description, ClusterError> {
-        let text = fs::read_to_string(path).map_err(|source| ClusterError::Io { path: path.to_owned(), source })?;
+        let text = config::text::read(path).map_err(|source| ClusterError::Io { path: path.to_owned(), source })?;
         Description::parse(&text).map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
     }
 

@@ -176,7 +176,7 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
 fn line_of_stdin() -> Result<String, Failure> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line).map_err(unread)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(line.trim_start_matches(klog::config::text::BYTE_ORDER_MARK).trim_end_matches(['\r', '\n']).to_owned())
 }
 
 fn unread(error: io::Error) -> Failure {

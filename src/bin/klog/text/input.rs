@@ -12,6 +12,9 @@ pub use format::InputFormat;
 
 use super::jsonl;
 
+/// The byte order mark in UTF-8.
+const MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// A record as it was given.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Parsed<'a> {
@@ -120,6 +123,20 @@ impl Shape {
             Shape::Format(format) => format.step(input, at_end),
         }
     }
+
+    /// What Windows has put into an input that begins so, and nobody sees. Records are bytes, so it stays, and a person has to know.
+    pub fn unseen(&self, first: &[u8]) -> impl Iterator<Item = &'static str> {
+        let is_lines = matches!(self, Shape::Delimited(Delimited { record: Delimiter::Byte(b'\n'), .. }));
+        let is_wide = matches!(first, [0xff, 0xfe, _, 0, ..] | [0xfe, 0xff, 0, ..]) && (is_lines || matches!(self, Shape::JsonLines));
+        let is_marked = first.starts_with(MARK) && matches!(self, Shape::Delimited(_) | Shape::Format(_));
+        let has_returns = is_lines && memchr(b'\n', first).is_some_and(|at| first[..at].ends_with(b"\r"));
+        let told = [
+            is_wide.then_some("the input looks like UTF-16, and is taken as bytes: iconv -f UTF-16 -t UTF-8 makes lines of it"),
+            is_marked.then_some("the input begins with a byte order mark, which is part of the first record: tail -c +4 takes it off"),
+            has_returns.then_some(r"the first line ends in CR LF, and the CR is part of the record: -D '\r\n' leaves it out"),
+        ];
+        told.into_iter().flatten()
+    }
 }
 
 impl Delimited {
@@ -149,6 +166,8 @@ fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'
 
 fn step_json(input: &[u8], at_end: bool) -> Result<Step<'_>, BadInput> {
     let Some((line, consumed)) = piece(&Delimiter::Byte(b'\n'), input, at_end) else { return Ok(Step::More) };
+    // RFC 8259, section 8.1. Any line may have been the first of a file.
+    let line = line.strip_prefix(MARK).unwrap_or(line);
     if line.trim_ascii().is_empty() {
         return Ok(Step::Skip(consumed));
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset};
-use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition};
+use klog::client::CommittedOffset;
+use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::flags::{parse_partitions, text, texts};
@@ -15,6 +15,7 @@ use crate::output::Talk;
 use crate::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;
 use crate::text::offsets::{Edge, parse_edge};
+use crate::text::positions::{self, Positions};
 use crate::text::time::now_ms;
 
 /// Where to.
@@ -28,8 +29,6 @@ enum Target {
     File(String),
     Group(String),
 }
-
-type Positions = BTreeMap<TopicPartition, Offset>;
 
 /// Shows the plan, asks, and does it.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -182,8 +181,8 @@ fn plan(
         Target::Current => Some(committed.iter().map(|(tp, committed)| (tp.clone(), committed.offset)).collect()),
         Target::Shift(by) => Some(committed.iter().map(|(tp, committed)| (tp.clone(), shifted(committed.offset, *by))).collect()),
         Target::File(path) => {
-            let text = std::fs::read_to_string(path).with_context(|| path.clone())?;
-            Some(parse_file(&text, group).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure })?)
+            let text = klog::config::text::read(path).with_context(|| path.clone())?;
+            Some(positions::parse(&text, group).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure })?)
         }
         Target::Group(other) => {
             let theirs = super::positions(session, other)?;
@@ -212,29 +211,6 @@ fn shifted(offset: Offset, by: i64) -> Offset {
     offset + RecordCount::new(by)
 }
 
-/// `topic,partition,offset` a line, or with the group's name before it, as Kafka's own tool writes several groups into one file: the lines of
-/// others are passed over.
-fn parse_file(text: &str, group: &str) -> Result<Positions, Failure> {
-    let mut positions = Positions::new();
-    for (number, line) in (1..).zip(text.lines()) {
-        let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
-        let (topic, partition, offset) = match fields[..] {
-            [""] => continue,
-            [other, _, _, _] if other != group => continue,
-            [topic, partition, offset] | [_, topic, partition, offset] => (topic, partition, offset),
-            _ => return Err(Failure::usage(format!("line {number}: not topic,partition,offset"))),
-        };
-        let read = || {
-            let topic = TopicName::new(topic).map_err(ClientError::from).ok()?;
-            let partition = PartitionIndex::new(partition.parse().ok()?)?;
-            Some((TopicPartition { topic, partition }, Offset::new(offset.parse().ok()?)?))
-        };
-        let (tp, offset) = read().ok_or_else(|| Failure::usage(format!("line {number}: '{line}' is not topic,partition,offset")))?;
-        positions.insert(tp, offset);
-    }
-    Ok(positions)
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -257,17 +233,6 @@ mod tests {
         }
         assert!(target("nowhere", 0).is_err());
         assert!(target("stored", 0).is_err());
-    }
-
-    #[test]
-    fn files_of_klog_and_of_kafka() {
-        let tp = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex::new(3).unwrap() };
-        for text in ["t,3,7\n", "\"g\",\"t\",3,7", "\nt, 3, 7", "\"g\",\"t\",3,7\n\"other\",\"t\",3,9\n\"other\",\"u\",3,9"] {
-            assert_eq!(parse_file(text, "g").unwrap(), Positions::from([(tp.clone(), Offset::new(7).unwrap())]), "{text}");
-        }
-        assert!(parse_file("other,t,3,7", "g").unwrap().is_empty());
-        assert!(parse_file("t,3,7\nt,x,1", "g").unwrap_err().message.contains("line 2"));
-        assert!(parse_file("t;3;7", "g").is_err());
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod sink;
 mod source;
 mod writers;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -154,6 +155,8 @@ struct Fed {
     is_cut: bool,
     /// Some of the input could not be read.
     has_missed: bool,
+    /// What was said of the bytes of one source is not said of the next.
+    told: BTreeSet<&'static str>,
 }
 
 impl Fed {
@@ -222,6 +225,9 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
         let at_end = filled == Filled::End;
         let mut taken = 0;
         let bytes = source.bytes();
+        if read == 0 {
+            shape.unseen(bytes).filter(|text| fed.told.insert(text)).for_each(|text| talk.note(text));
+        }
         loop {
             match shape.step(&bytes[taken..], at_end) {
                 Ok(Step::Record(parsed, consumed)) => {

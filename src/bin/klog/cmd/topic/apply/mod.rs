@@ -119,10 +119,10 @@ pub async fn differences(client: &Client, described: &[klog::cluster::Topic]) ->
 }
 
 fn read(path: &str) -> anyhow::Result<TopicsFile> {
-    let mut text = String::new();
-    match path {
-        "-" => std::io::stdin().read_to_string(&mut text).map(|_| ()),
-        path => std::fs::read_to_string(path).map(|read| text = read),
+    let mut bytes = Vec::new();
+    let text = match path {
+        "-" => std::io::stdin().read_to_end(&mut bytes).and_then(|_| klog::config::text::decode(&bytes)),
+        path => klog::config::text::read(path),
     }
     .with_context(|| path.to_owned())?;
     TopicsFile::parse(&text).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure }.into())

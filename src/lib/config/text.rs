@@ -1,0 +1,63 @@
+//! The text of a file that a person has saved. Owns what editors, spreadsheets and shells do to its bytes; must never know what it says.
+
+use std::io;
+use std::path::Path;
+
+/// What Windows puts before a text (Unicode 16, section 23.8). It is no part of it, and nobody sees it.
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// Reads a file, as [`decode`] does.
+pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    decode(&std::fs::read(path)?)
+}
+
+/// UTF-8, or UTF-16 that is marked as such, as Windows PowerShell writes it; without the marks, of which files that were put together have
+/// several. Other bytes are [`io::ErrorKind::InvalidData`], with their line.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let text = match bytes {
+        [0xff, 0xfe, ..] => utf_16(bytes, u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] => utf_16(bytes, u16::from_be_bytes)?,
+        _ => str::from_utf8(bytes).map_err(|error| no_text(&String::from_utf8_lossy(&bytes[..error.valid_up_to()])))?.to_owned(),
+    };
+    // UTF-16 without its mark passes for UTF-8, with these between the letters.
+    if let Some((before, _)) = text.split_once('\0') {
+        return Err(no_text(before));
+    }
+    Ok(text.split_inclusive('\n').map(|line| line.trim_start_matches(BYTE_ORDER_MARK)).collect())
+}
+
+fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
+    let (pairs, rest) = bytes.as_chunks();
+    let mut text = String::new();
+    for letter in char::decode_utf16(pairs.iter().copied().map(unit)) {
+        text.push(letter.map_err(|_| no_text(&text))?);
+    }
+    if rest.is_empty() { Ok(text) } else { Err(no_text(&text)) }
+}
+
+fn no_text(before: &str) -> io::Error {
+    let line = before.matches('\n').count() + 1;
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not text in UTF-8: save the file as that"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_the_same_however_it_was_saved() {
+        let marked = "\u{feff}a: ä\r\nb: 🪵";
+        let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for bytes in [marked.into(), wide(u16::to_le_bytes), wide(u16::to_be_bytes), "a: ä\r\n\u{feff}b: 🪵".into()] {
+            assert_eq!(decode(&bytes).expect("text"), "a: ä\r\nb: 🪵");
+        }
+    }
+
+    #[test]
+    fn other_bytes_are_refused_with_their_line() {
+        for (bytes, line) in [(&b"a\n\n\xe4"[..], 3), (b"a\0\n\0", 1), (b"\xff\xfe\n\0a", 2), (b"\xff\xfe\n\0\0\xd8", 2)] {
+            let told = decode(bytes).expect_err("no text").to_string();
+            assert!(told.starts_with(&format!("line {line} is not")), "{bytes:?}: {told}");
+        }
+    }
+}
