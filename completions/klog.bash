@@ -311,7 +311,7 @@ _klog() {
 
     case "${cmd}" in
         klog)
-            opts="-b -X -q -v -h -V --help-json --brokers --property --profile --json --no-headers --quiet --verbose --help --version serve produce consume topic group txn cluster top config user quota acl mirror bench log profile completions links man"
+            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --json --no-headers --quiet --verbose --help --version serve produce consume topic group txn cluster top config user quota acl mirror bench log profile completions links man"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -333,6 +333,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -345,7 +353,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__acl)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list add remove"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list add remove"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -364,6 +372,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -379,7 +395,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__acl__subcmd__add)
-            opts="-t -g -b -X -q -v -h --user --topic --group --txn-id --cluster --from --deny --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
+            opts="-t -g -b -X -F -q -v -h --user --topic --group --txn-id --cluster --from --deny --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -426,6 +442,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -441,7 +465,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__acl__subcmd__list)
-            opts="-t -g -b -X -q -v -h --user --topic --group --txn-id --cluster --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -g -b -X -F -q -v -h --user --topic --group --txn-id --cluster --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -487,6 +511,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -499,7 +531,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__acl__subcmd__remove)
-            opts="-t -g -y -b -X -q -v -h --user --topic --group --txn-id --cluster --from --deny --all --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
+            opts="-t -g -y -b -X -F -q -v -h --user --topic --group --txn-id --cluster --from --deny --all --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -549,6 +581,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -561,7 +601,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__bench)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help produce consume latency failover"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help produce consume latency failover"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -583,6 +623,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -595,7 +643,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__bench__subcmd__consume)
-            opts="-t -p -r -c -z -b -X -q -v -h --topic --partitions --replicas --count --size --compression --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -p -r -c -z -b -X -F -q -v -h --topic --partitions --replicas --count --size --compression --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -661,6 +709,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -673,7 +729,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__bench__subcmd__failover)
-            opts="-b -X -q -v -h --rounds --rate --size --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --rounds --rate --size --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -711,6 +767,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -723,7 +787,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__bench__subcmd__latency)
-            opts="-t -p -r -c -b -X -q -v -h --topic --partitions --replicas --size --acks --count --rate --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -p -r -c -b -X -F -q -v -h --topic --partitions --replicas --size --acks --count --rate --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -789,6 +853,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -801,7 +873,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__bench__subcmd__produce)
-            opts="-t -p -r -c -z -b -X -q -v -h --topic --partitions --replicas --count --size --acks --compression --rate --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -p -r -c -z -b -X -F -q -v -h --topic --partitions --replicas --count --size --acks --compression --rate --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -875,6 +947,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -887,7 +967,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -909,6 +989,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -921,7 +1009,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__add)
-            opts="-b -X -q -v -h --name --port --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --port --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -951,6 +1039,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -963,7 +1059,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__decommission)
-            opts="-y -b -X -q -v -h --name --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --name --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -986,6 +1082,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1001,7 +1105,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__delay)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1024,6 +1128,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1039,7 +1151,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__down)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1062,6 +1174,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1077,7 +1197,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__elect)
-            opts="-y -b -X -q -v -h --unclean --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --unclean --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1096,6 +1216,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1111,7 +1239,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__heal)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1134,6 +1262,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1149,7 +1285,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__info)
-            opts="-b -X -q -v -h --apis --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --apis --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1168,6 +1304,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1183,7 +1327,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__isolate)
-            opts="-b -X -q -v -h --name --clients --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --clients --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1206,6 +1350,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1221,7 +1373,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__kill)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1247,6 +1399,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1259,7 +1419,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__list)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1281,6 +1441,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1293,7 +1461,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__logs)
-            opts="-f -b -X -q -v -h --name --follow --tail --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-f -b -X -F -q -v -h --name --follow --tail --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1323,6 +1491,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1335,7 +1511,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__partition)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1358,6 +1534,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1373,7 +1557,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__pause)
-            opts="-b -X -q -v -h --name --hang --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --hang --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1396,6 +1580,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1411,7 +1603,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__quorum)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1430,6 +1622,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1445,7 +1645,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__restart)
-            opts="-b -X -q -v -h --name --rolling --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --rolling --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1468,6 +1668,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1483,7 +1691,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__resume)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1506,6 +1714,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1521,7 +1737,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__rm)
-            opts="-y -b -X -q -v -h --name --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --name --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1547,6 +1763,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1559,7 +1783,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__run)
-            opts="-n -b -X -q -v -h --nodes --set --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-n -b -X -F -q -v -h --nodes --set --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1593,6 +1817,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1605,7 +1837,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__start)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1628,6 +1860,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1643,7 +1883,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__status)
-            opts="-b -X -q -v -h --name --watch --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --watch --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1666,6 +1906,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1681,7 +1929,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__stop)
-            opts="-b -X -q -v -h --name --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1707,6 +1955,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1719,7 +1975,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__up)
-            opts="-n -d -f -b -X -q -v -h --nodes --name --data --port --detach --file --set --unset --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-n -d -f -b -X -F -q -v -h --nodes --name --data --port --detach --file --set --unset --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1777,6 +2033,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1789,7 +2053,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__completions)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help bash zsh fish"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help bash zsh fish"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1808,6 +2072,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1823,7 +2095,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help get describe set unset"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help get describe set unset"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1845,6 +2117,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1857,7 +2137,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__describe)
-            opts="-b -X -q -v -h --broker --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --broker --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1880,6 +2160,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1895,7 +2183,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__get)
-            opts="-b -X -q -v -h --broker --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --broker --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1918,6 +2206,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1933,7 +2229,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__set)
-            opts="-b -X -q -v -h --broker --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --broker --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1956,6 +2252,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1971,7 +2275,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__unset)
-            opts="-b -X -q -v -h --broker --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --broker --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1997,6 +2301,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2009,7 +2321,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -o -c -e -f -J -K -D -Z -b -X -q -v -h --topic --regex --partitions --group --protocol --instance-id --offset --count --tail --order --exit --format --json-lines --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -o -c -e -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --offset --count --tail --order --exit --format --json-lines --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2127,6 +2439,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2139,7 +2459,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list describe reset export delete forget kick"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list describe reset export delete forget kick"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2161,6 +2481,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2173,7 +2501,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__delete)
-            opts="-r -y -b -X -q -v -h --regex --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -y -b -X -F -q -v -h --regex --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2192,6 +2520,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2207,7 +2543,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__describe)
-            opts="-r -b -X -q -v -h --regex --watch --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --watch --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2226,6 +2562,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2241,7 +2585,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__export)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2260,6 +2604,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2275,7 +2627,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__forget)
-            opts="-y -b -X -q -v -h --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2294,6 +2646,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2309,7 +2669,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__kick)
-            opts="-y -b -X -q -v -h --all --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --all --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2328,6 +2688,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2343,7 +2711,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__list)
-            opts="-r -b -X -q -v -h --regex --names --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --names --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2365,6 +2733,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2377,7 +2753,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__reset)
-            opts="-t -y -b -X -q -v -h --to --topic --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -y -b -X -F -q -v -h --to --topic --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2411,6 +2787,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2423,7 +2807,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__links)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2442,6 +2826,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2457,7 +2849,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__log)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help dump verify repair"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help dump verify repair"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2479,6 +2871,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2491,7 +2891,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__log__subcmd__dump)
-            opts="-f -J -b -X -q -v -h --format --json-lines --raw --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-f -J -b -X -F -q -v -h --format --json-lines --raw --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2521,6 +2921,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2533,7 +2941,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__log__subcmd__repair)
-            opts="-y -b -X -q -v -h --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2552,6 +2960,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2567,7 +2983,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__log__subcmd__verify)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2589,6 +3005,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2601,7 +3025,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__man)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2623,6 +3047,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2635,7 +3067,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__mirror)
-            opts="-t -r -b -X -q -v -h --topic --regex --groups --name --replicas --follow --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -r -b -X -F -q -v -h --topic --regex --groups --name --replicas --follow --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2677,6 +3109,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2689,7 +3129,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -f -T -b -X -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --format --timestamp --rate --txn --txn-every --create --failed --report --tee --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -J -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --format --timestamp --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2823,6 +3263,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2835,7 +3283,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list set properties unset use delete"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list set properties unset use delete"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2854,6 +3302,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2869,7 +3325,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__delete)
-            opts="-y -b -X -q -v -h --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2888,6 +3344,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2903,7 +3367,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__list)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2922,6 +3386,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2937,7 +3409,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__properties)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2956,6 +3428,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2971,7 +3451,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__set)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2990,6 +3470,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3005,7 +3493,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__unset)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3024,6 +3512,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3039,7 +3535,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__use)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3061,6 +3557,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3073,7 +3577,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__quota)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list set remove"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list set remove"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3095,6 +3599,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3107,7 +3619,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__quota__subcmd__list)
-            opts="-b -X -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3138,6 +3650,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3153,7 +3673,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__quota__subcmd__remove)
-            opts="-b -X -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3184,6 +3704,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3199,7 +3727,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__quota__subcmd__set)
-            opts="-b -X -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --user --user-defaults --client-id --client-defaults --ip --ip-defaults --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3233,6 +3761,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3245,7 +3781,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__serve)
-            opts="-c -b -X -q -v -h --config --set --node-id --listen --advertise --internal-listen --peers --first-user --data --http --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-c -b -X -F -q -v -h --config --set --node-id --listen --advertise --internal-listen --peers --first-user --data --http --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3311,6 +3847,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3323,7 +3867,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__top)
-            opts="-t -r -i -b -X -q -v -h --topic --regex --internal --interval --once --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -r -i -b -X -F -q -v -h --topic --regex --internal --interval --once --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3357,6 +3901,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3369,7 +3921,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help create list describe delete config grow replicas trim offsets apply copy"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help create list describe delete config grow replicas trim offsets apply copy"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3391,6 +3943,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3403,7 +3963,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__apply)
-            opts="-f -y -b -X -q -v -h --file --prune --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-f -y -b -X -F -q -v -h --file --prune --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3433,6 +3993,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3445,7 +4013,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help get set unset append subtract"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help get set unset append subtract"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3467,6 +4035,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3479,7 +4055,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__append)
-            opts="-b -X -q -v -h --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3498,6 +4074,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3513,7 +4097,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__get)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3532,6 +4116,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3547,7 +4139,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__set)
-            opts="-b -X -q -v -h --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3566,6 +4158,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3581,7 +4181,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__subtract)
-            opts="-b -X -q -v -h --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3600,6 +4200,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3615,7 +4223,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__unset)
-            opts="-b -X -q -v -h --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3637,6 +4245,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3649,7 +4265,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__copy)
-            opts="-p -r -c -b -X -q -v -h --partitions --replicas --config --no-records --append --txn --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-p -r -c -b -X -F -q -v -h --partitions --replicas --config --no-records --append --txn --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3699,6 +4315,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3711,7 +4335,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__create)
-            opts="-p -r -c -b -X -q -v -h --partitions --replicas --config --assign --if-not-exists --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-p -r -c -b -X -F -q -v -h --partitions --replicas --config --assign --if-not-exists --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3761,6 +4385,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3773,7 +4405,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__delete)
-            opts="-r -y -b -X -q -v -h --regex --if-exists --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -y -b -X -F -q -v -h --regex --if-exists --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3795,6 +4427,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3807,7 +4447,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__describe)
-            opts="-r -b -X -q -v -h --regex --health --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --health --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3833,6 +4473,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3845,7 +4493,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__grow)
-            opts="-b -X -q -v -h --assign --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --assign --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3871,6 +4519,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3883,7 +4539,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__list)
-            opts="-r -i -b -X -q -v -h --regex --internal --names --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -i -b -X -F -q -v -h --regex --internal --names --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3905,6 +4561,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3917,7 +4581,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__offsets)
-            opts="-p -o -b -X -q -v -h --partitions --offset --epoch --isolation --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-p -o -b -X -F -q -v -h --partitions --offset --epoch --isolation --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3963,6 +4627,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3975,7 +4647,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__replicas)
-            opts="-p -r -y -b -X -q -v -h --regex --partitions --replicas --on --assign --cancel --no-wait --timeout --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-p -r -y -b -X -F -q -v -h --regex --partitions --replicas --on --assign --cancel --no-wait --timeout --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4025,6 +4697,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4037,7 +4717,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__trim)
-            opts="-o -p -y -b -X -q -v -h --offset --partitions --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-o -p -y -b -X -F -q -v -h --offset --partitions --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4075,6 +4755,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4087,7 +4775,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list describe producers hanging abort"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list describe producers hanging abort"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4109,6 +4797,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4121,7 +4817,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn__subcmd__abort)
-            opts="-t -p -o -y -b -X -q -v -h --topic --partition --offset --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-t -p -o -y -b -X -F -q -v -h --topic --partition --offset --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4167,6 +4863,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4179,7 +4883,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn__subcmd__describe)
-            opts="-r -b -X -q -v -h --regex --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4201,6 +4905,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4213,7 +4925,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn__subcmd__hanging)
-            opts="-r -p -b -X -q -v -h --regex --partitions --longer-than --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -p -b -X -F -q -v -h --regex --partitions --longer-than --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4247,6 +4959,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4259,7 +4979,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn__subcmd__list)
-            opts="-r -b -X -q -v -h --regex --state --producer-id --longer-than --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --state --producer-id --longer-than --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4293,6 +5013,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4305,7 +5033,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__txn__subcmd__producers)
-            opts="-r -p -b -X -q -v -h --regex --partitions --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-r -p -b -X -F -q -v -h --regex --partitions --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4335,6 +5063,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4347,7 +5083,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help list create password delete"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help list create password delete"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4369,6 +5105,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4381,7 +5125,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user__subcmd__create)
-            opts="-b -X -q -v -h --mechanism --iterations --password-stdin --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --mechanism --iterations --password-stdin --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4408,6 +5152,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4423,7 +5175,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user__subcmd__delete)
-            opts="-y -b -X -q -v -h --mechanism --yes --dry-run --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --mechanism --yes --dry-run --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4449,6 +5201,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4461,7 +5221,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user__subcmd__list)
-            opts="-b -X -q -v -h --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4483,6 +5243,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --profile)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4495,7 +5263,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user__subcmd__password)
-            opts="-b -X -q -v -h --mechanism --iterations --password-stdin --brokers --property --profile --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --mechanism --iterations --password-stdin --brokers --property --properties --profile --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4522,6 +5290,14 @@ _klog() {
                     return 0
                     ;;
                 -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

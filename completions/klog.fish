@@ -1,6 +1,6 @@
 # Print an optspec for argparse to handle cmd's options that are independent of any subcommand.
 function __fish_klog_global_optspecs
-    string join \n help-json b/brokers= X/property= profile= json no-headers q/quiet v/verbose h/help V/version
+    string join \n help-json b/brokers= X/property= F/properties= profile= json no-headers q/quiet v/verbose h/help V/version
 end
 
 function __fish_klog_needs_command
@@ -26,6 +26,7 @@ end
 
 complete -c klog -n "__fish_klog_needs_command" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_needs_command" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_needs_command" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_needs_command" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_needs_command" -l help-json -d 'Print all verbs and flags as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -53,7 +54,7 @@ complete -c klog -n "__fish_klog_needs_command" -f -a "profile" -d 'Keep brokers
 complete -c klog -n "__fish_klog_needs_command" -f -a "completions" -d 'Write the completion script of a shell'
 complete -c klog -n "__fish_klog_needs_command" -f -a "links" -d 'Make links named klog-VERB that are the verbs'
 complete -c klog -n "__fish_klog_needs_command" -f -a "man" -d 'Write the man pages into a folder'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s c -l config -d 'Read settings from a YAML file: `listen`, `data` and the like, and Kafka\'s broker keys' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -s c -l config -d 'Read settings from a YAML file: `listen`, `data` and the like, and Kafka\'s broker keys; or from a FILE.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l set -d 'Set a broker key by Kafka\'s name, over the file' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l node-id -d 'This node\'s id [default: 1]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l listen -d 'Where clients connect; port 0 takes a free one [default: port 9092 of 127.0.0.1, or of the host of --internal-listen]' -r
@@ -65,6 +66,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Where the d
 complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics (Prometheus), /healthz and /readyz here [default: nowhere]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Leave out the header line of tables'
@@ -97,6 +99,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l failed -d 'Write r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l report -d 'Write where each record was stored: %t %p %o %i (its number) %T %d' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'An empty value is null; unlike kcat\'s, an empty key stays one'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'The input is JSON lines as klog consume -J writes them'
@@ -127,6 +130,7 @@ uncommitted\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it gave us something' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s r -l regex -d 'Topics are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Stop at the ends that partitions have now'
@@ -141,6 +145,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'E
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l no-headers -d 'Leave out the header line of tables'
@@ -164,6 +169,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l assign -d 'Which brokers have each partition: one list a partition, its ids joined by colons (1:2,2:3)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l if-not-exists -d 'A topic that is there already is a success'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l dry-run -d 'Only show what would be done'
@@ -174,6 +180,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s i -l internal -d 'Also those that brokers keep for themselves'
@@ -188,6 +195,7 @@ offline\t''
 under-min-isr\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -197,6 +205,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l if-exists -d 'A topic that is not there is a success'
@@ -209,6 +218,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l no-headers -d 'Leave out the header line of tables'
@@ -223,6 +233,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l assign -d 'Which brokers have each partition: one list a partition, its ids joined by colons (1:2,2:3)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l dry-run -d 'Only show what would be done'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -237,6 +248,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l timeout -d 'How long they are waited for [default: 5m]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l cancel -d 'Take moves back that are under way'
@@ -252,6 +264,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s p -l partitions -d 'Only these partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l dry-run -d 'Only show what would be done'
@@ -267,6 +280,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 uncommitted\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l no-headers -d 'Leave out the header line of tables'
@@ -276,6 +290,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s f -l file -d 'The file, or - for stdin' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l prune -d 'Also delete topics and settings that the file does not name'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s y -l yes -d 'Do not ask'
@@ -291,6 +306,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l txn -d 'In transactions with this transactional id; run again, go on where the last run ended' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-records -d 'Only the topic'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l append -d 'The topic is there already, and the records are added'
@@ -301,6 +317,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l no-headers -d 'Leave out the header line of tables'
@@ -316,6 +333,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "kick" -d 'Put members out of a group: others get their partitions'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l names -d 'Only their names: nothing else is asked for'
@@ -326,6 +344,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l watch -d 'Show it again every two seconds'
@@ -338,6 +357,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s t -l topic -d 'Only this topic, or these partitions of it [default: all that the group committed]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l dry-run -d 'Only show what would be done'
@@ -348,6 +368,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l no-headers -d 'Leave out the header line of tables'
@@ -356,6 +377,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask'
@@ -367,6 +389,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l dry-run -d 'Only show what would be done'
@@ -377,6 +400,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l all -d 'All members'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s y -l yes -d 'Do not ask'
@@ -388,6 +412,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l no-headers -d 'Leave out the header line of tables'
@@ -411,6 +436,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l longer-than -d 'Only with a transaction that has been open for longer: 30s, 5m' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -420,6 +446,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -430,6 +457,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s p -l partitions -d 'Only these partitions: 0,1,5-7' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -441,6 +469,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l longer-than -d 'Only where the producer has been silent for longer [default: 15m, the longest that brokers allow]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -453,6 +482,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s o -l offset -d 'Where it begins' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l dry-run -d 'Only show what would be done'
@@ -463,6 +493,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l no-headers -d 'Leave out the header line of tables'
@@ -500,6 +531,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l unset -d 'Take the value of a broker key back that an earlier up set' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Leave the nodes in the background'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -511,6 +543,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker key by Kafka\'s name, on every node' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Leave out the header line of tables'
@@ -520,6 +553,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l watch -d 'Show it again every second'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -530,6 +564,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Leave out the header line of tables'
@@ -539,6 +574,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave the connections of clients open'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -549,6 +585,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Leave out the header line of tables'
@@ -558,6 +595,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l no-headers -d 'Leave out the header line of tables'
@@ -567,6 +605,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l no-headers -d 'Leave out the header line of tables'
@@ -576,6 +615,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'One after the other'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -586,6 +626,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l clients -d 'Cut them off from clients too'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -596,6 +637,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l no-headers -d 'Leave out the header line of tables'
@@ -605,6 +647,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l no-headers -d 'Leave out the header line of tables'
@@ -614,6 +657,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l no-headers -d 'Leave out the header line of tables'
@@ -624,6 +668,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Its port [default: auto]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Leave out the header line of tables'
@@ -633,6 +678,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Only show what would move'
@@ -645,6 +691,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l tail -d 'Only the last lines of each' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Go on with what comes'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -655,6 +702,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Leave out the header line of tables'
@@ -664,6 +712,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Which cluster [default: KLOG_CLUSTER, else the only one, else dev]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Only show what would be removed'
@@ -674,6 +723,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
@@ -682,6 +732,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l apis -d 'The versions of every request that each broker takes, too'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -691,6 +742,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l unclean -d 'Let a replica that is not in sync lead where no other lives: acknowledged records may be lost'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s y -l yes -d 'Do not ask'
@@ -702,6 +754,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l no-headers -d 'Leave out the header line of tables'
@@ -712,6 +765,7 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s t -l topic -d 'Only th
 complete -c klog -n "__fish_klog_using_subcommand top" -l interval -d 'How long rates are measured before they are shown again [default: 1s]' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -s r -l regex -d 'Topics are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand top" -s i -l internal -d 'Also the topics that brokers keep for themselves'
@@ -723,6 +777,7 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Expla
 complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l no-headers -d 'Leave out the header line of tables'
@@ -736,6 +791,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_su
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l broker -d 'Of this broker alone' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l no-headers -d 'Leave out the header line of tables'
@@ -745,6 +801,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l broker -d 'Of this broker alone' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l no-headers -d 'Leave out the header line of tables'
@@ -754,6 +811,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l broker -d 'Of this broker alone' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Only check whether it could be done'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -764,6 +822,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l broker -d 'Of this broker alone' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Only check whether it could be done'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -773,6 +832,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l no-headers -d 'Leave out the header line of tables'
@@ -785,6 +845,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subc
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -f -a "delete" -d 'Remove users, or one of their credentials'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
@@ -796,6 +857,7 @@ SCRAM-SHA-512\t''"
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: as before, else 4096]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -808,6 +870,7 @@ SCRAM-SHA-512\t''"
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: as before, else 4096]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -819,6 +882,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 SCRAM-SHA-512\t''"
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only check whether it could be done'
@@ -829,6 +893,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l no-headers -d 'Leave out the header line of tables'
@@ -843,6 +908,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l ip -d 'Of clients from this address' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l user-defaults -d 'Of all users without a quota of their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l client-defaults -d 'Of all client ids without a quota of their own'
@@ -857,6 +923,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l ip -d 'Of clients from this address' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l user-defaults -d 'Of all users without a quota of their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l client-defaults -d 'Of all client ids without a quota of their own'
@@ -872,6 +939,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l ip -d 'Of clients from this address' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l user-defaults -d 'Of all users without a quota of their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l client-defaults -d 'Of all client ids without a quota of their own'
@@ -884,6 +952,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l no-headers -d 'Leave out the header line of tables'
@@ -899,6 +968,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l txn-id -d 'This transactional id' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l cluster -d 'The cluster itself'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
@@ -913,6 +983,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l from -d 'When they call from this address [default: any]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l cluster -d 'The cluster itself'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l deny -d 'Deny it instead'
@@ -929,6 +1000,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l from -d 'When they call from this address [default: any]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l cluster -d 'The cluster itself'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l deny -d 'Only those that deny'
@@ -946,6 +1018,7 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -l name -d 'The group 
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l replicas -d 'Replicas of topics that are made [default: the target\'s]' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s r -l regex -d 'Topics are regular expressions, each matching a whole name'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l follow -d 'Go on with what comes'
@@ -957,6 +1030,7 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -s v -l verbose -d 'Ex
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l no-headers -d 'Leave out the header line of tables'
@@ -979,6 +1053,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l rate -d 'Records a second [default: as many as there can be]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l no-headers -d 'Leave out the header line of tables'
@@ -993,6 +1068,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd, with :LEVEL [default: none]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l no-headers -d 'Leave out the header line of tables'
@@ -1010,6 +1086,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l rate -d 'Records a second [default: 1000]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l no-headers -d 'Leave out the header line of tables'
@@ -1022,6 +1099,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l name -d 'Kill nodes of this local cluster [default: that of klog cluster run, else a throw-away one]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l no-headers -d 'Leave out the header line of tables'
@@ -1030,6 +1108,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l no-headers -d 'Leave out the header line of tables'
@@ -1042,6 +1121,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s f -l format -d 'Write records in this format' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s J -l json-lines -d 'Write records as JSON lines'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l raw -d 'Show what brokers keep for themselves as it is stored, not decoded'
@@ -1052,6 +1132,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l no-headers -d 'Leave out the header line of tables'
@@ -1060,6 +1141,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l dry-run -d 'Only show what would be done'
@@ -1070,6 +1152,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l no-headers -d 'Leave out the header line of tables'
@@ -1077,13 +1160,14 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_s
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "list" -d 'List profiles'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "set" -d 'Make a profile of -b and -X, or change what they name'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "set" -d 'Make a profile of -b, -F and -X, or change what they name'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "properties" -d 'List the properties of clients, for -X'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "unset" -d 'Take properties out of a profile'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "use" -d 'Make a profile the current one; without NAME, none'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "delete" -d 'Delete a profile'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
@@ -1092,6 +1176,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l no-headers -d 'Leave out the header line of tables'
@@ -1100,6 +1185,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l no-headers -d 'Leave out the header line of tables'
@@ -1108,6 +1194,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l no-headers -d 'Leave out the header line of tables'
@@ -1116,6 +1203,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l no-headers -d 'Leave out the header line of tables'
@@ -1124,6 +1212,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only check whether it is there'
@@ -1134,6 +1223,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand completions" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand completions" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand completions" -l no-headers -d 'Leave out the header line of tables'
@@ -1142,6 +1232,7 @@ complete -c klog -n "__fish_klog_using_subcommand completions" -s v -l verbose -
 complete -c klog -n "__fish_klog_using_subcommand completions" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand links" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand links" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand links" -l no-headers -d 'Leave out the header line of tables'
@@ -1150,6 +1241,7 @@ complete -c klog -n "__fish_klog_using_subcommand links" -s v -l verbose -d 'Exp
 complete -c klog -n "__fish_klog_using_subcommand links" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand man" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand man" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand man" -l no-headers -d 'Leave out the header line of tables'

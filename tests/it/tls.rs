@@ -74,6 +74,17 @@ fn brokers_behind_tls_are_believed_when_somebody_vouches_for_them() {
 }
 
 #[test]
+fn certificates_may_have_been_saved_on_windows() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("ca.pem");
+    let text = format!("\u{feff}{}", std::fs::read_to_string(pem("ca")).unwrap().replace('\n', "\r\n"));
+    for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {
+        std::fs::write(&file, bytes).unwrap();
+        check("localhost", false, &[&format!("ssl.ca.location={}", file.display())], "");
+    }
+}
+
+#[test]
 fn clients_may_have_certificates_too() {
     let authorities = format!("ssl.ca.location={}", pem("ca"));
     let (certificate, key) = (format!("ssl.certificate.location={}", pem("client")), format!("ssl.key.location={}", pem("client-key")));

@@ -28,15 +28,15 @@ pub fn is_about(home: &Home, typed: Option<&str>) {
     ABOUT.get_or_init(|| About { home: home.clone(), name });
 }
 
-/// From here on advice is about the brokers that a person named by `-b` or `--profile`. Properties are not repeated: they may be secrets.
-pub fn is_at(brokers: Option<&str>, profile: Option<&str>) {
-    let flags: String = [flag("-b", brokers), flag("--profile", profile)].concat();
+/// From here on advice is about the brokers that a person named by `-b`, `--profile` or `-F`. Properties are not repeated: they may be secrets.
+pub fn is_at(brokers: Option<&str>, profile: Option<&str>, file: Option<&str>) {
+    let flags: String = [flag("-b", brokers), flag("--profile", profile), flag("-F", file)].concat();
     if !flags.is_empty() {
         TYPED.get_or_init(|| flags);
     }
 }
 
-/// `text` with `--name`, `-b` or `--profile` in each command that would go elsewhere without.
+/// `text` with `--name`, `-b`, `--profile` or `-F` in each command that would go elsewhere without.
 pub fn aimed(text: &str) -> String {
     if !text.contains("klog ") {
         return text.to_owned();
@@ -66,7 +66,7 @@ fn with_flags(text: &str, of_local: &str, of_brokers: &str) -> String {
         let (path, verb) = cli::verb_at(part);
         let rest = &part[path.len()..];
         let flags = match (path.split(' ').next(), verb) {
-            _ if [" --name ", " -b ", " --profile ", " --help"].iter().any(|flag| rest.starts_with(flag)) => "",
+            _ if [" --name ", " -b ", " --profile ", " -F ", " --help"].iter().any(|flag| rest.starts_with(flag)) => "",
             (Some("cluster"), Some(verb)) if verb.flags.iter().any(|flag| flag.long == "name") => of_local,
             (Some("cluster"), Some(verb)) if ["elect", "info", "quorum"].contains(&verb.name) => of_brokers,
             (Some("produce" | "consume" | "topic" | "group" | "txn" | "top" | "config" | "user" | "quota" | "acl"), _) => of_brokers,

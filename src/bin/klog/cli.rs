@@ -60,6 +60,9 @@ const COMMON: &[Flag] = &[
         "Set a client property by Kafka's name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]",
     )
     .short('X'),
+    one("properties", "FILE", "Take brokers and client properties from a file of Kafka's tools or of kcat, such as client.properties")
+        .short('F')
+        .live(Live::Files),
     one("profile", "NAME", "Use the brokers and properties of this profile").live(Live::Profiles),
     switch("json", "Write one JSON object (a stream: one a line), errors included"),
     switch("no-headers", "Leave out the header line of tables"),
@@ -379,7 +382,7 @@ fn refuse(error: &clap::Error) -> anyhow::Result<()> {
         return Err(Silent(crate::exit::USAGE).into());
     }
     let (message, hint) = told(&error.render().to_string());
-    Err(Failure::usage(message).hint(habits::of_kcat(error).unwrap_or(hint)).into())
+    Err(Failure::usage(message).hint(habits::of_others(error).unwrap_or(hint)).into())
 }
 
 /// What is wrong and what to do, out of clap's paragraphs.

@@ -3,6 +3,7 @@
 
 mod advice;
 mod cli;
+mod client_file;
 mod cmd;
 mod exit;
 mod output;

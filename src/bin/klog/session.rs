@@ -1,5 +1,5 @@
-//! Which brokers a verb talks to, and the connection to them: `-b`, then `KLOG_BROKERS`, then the profile, then a local cluster
-//! that runs, then localhost; and the question before something is destroyed there.
+//! Which brokers a verb talks to, and the connection to them: `-b`, then the file of `-F`, then `KLOG_BROKERS`, then the profile,
+//! then a local cluster that runs, then localhost; and the question before something is destroyed there.
 //! It must never know what a verb asks of them.
 
 use std::collections::BTreeSet;
@@ -15,6 +15,7 @@ use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::advice;
+use crate::client_file::{self, BROKERS, ClientFile};
 use crate::cmd::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
@@ -64,6 +65,7 @@ impl Session {
     }
 
     fn connect(runtime: Runtime, Target { client, named }: Target) -> anyhow::Result<Session> {
+        client.security.check_files()?;
         let client = runtime.block_on(Client::connect(client)).map_err(|error| told(error, &named))?;
         Ok(Session { runtime, named, told_when_slow: None, client })
     }
@@ -163,7 +165,7 @@ struct Named {
 /// Who says which brokers are asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum By {
-    /// This flag or argument.
+    /// This flag, argument or file.
     Typed(String),
     /// `KLOG_BROKERS`.
     Environment,
@@ -201,20 +203,32 @@ pub fn config(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Target> {
 pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) -> anyhow::Result<Target> {
     let profiles = Profiles::read()?;
     let picked = profiles.pick(typed_profile(matches))?;
-    let given = matches.get_one::<String>("brokers").map(String::as_str);
+    let file = ClientFile::read(matches, talk)?;
+    // Who types a profile means its brokers.
+    let of_file = file.brokers.as_deref().filter(|_| typed_profile(matches).is_none()).map(|brokers| (brokers, file.path.as_str()));
+    let given = typed_brokers(matches).or(of_file);
     let environment = std::env::var("KLOG_BROKERS").ok();
     let (named, profile) = match choose(given, environment.as_deref(), picked)? {
         Some(chosen) => chosen,
         None => (local(talk)?, None),
     };
-    let target = configure(matches, talk, profile, defaults, named, password())?;
-    let is_typed = matches!(target.named.by, By::Typed(_));
-    advice::is_at(is_typed.then_some(&target.named.brokers), typed_profile(matches));
-    Ok(target)
+    advice::is_at(typed_brokers(matches).map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
+    configure(matches, talk, Given { defaults, profile, password: password(), file }, named)
+}
+
+/// The brokers that the command line names itself, and by which flag.
+pub fn typed_brokers(matches: &ArgMatches) -> Option<(&str, &'static str)> {
+    let of_property = properties(matches).filter_map(|property| property.strip_prefix(BROKERS)?.strip_prefix('=')).last();
+    let of_flag = matches.get_one::<String>("brokers").map(|brokers| (brokers.as_str(), "-b"));
+    of_property.map(|brokers| (brokers, "-X bootstrap.servers")).or(of_flag)
 }
 
 /// One side of a verb that talks to two clusters: the name of a profile, which then counts for that side alone, or brokers.
 pub fn config_of_side(matches: &ArgMatches, talk: Talk, place: &str, flag: &str) -> anyhow::Result<Target> {
+    if let Some(path) = client_file::typed(matches) {
+        let failure = Failure::usage(format!("-F {path} would count for both clusters, and so would a password in it"));
+        return Err(failure.hint("a profile for each side: klog profile set NAME -F FILE").into());
+    }
     let profiles = Profiles::read()?;
     let (named, profile) = match profiles.profiles.get(place) {
         Some(profile) => (Named::new(&profile.brokers, By::Profile(place.to_owned())), Some(profile)),
@@ -224,12 +238,13 @@ pub fn config_of_side(matches: &ArgMatches, talk: Talk, place: &str, flag: &str)
     let named = Named { left_out: None, ..named };
     // There is one variable for both sides: it is no password of one that has its own.
     let password = password().filter(|_| profile.is_none_or(|profile| !profile.properties.contains_key("sasl.password")));
-    configure(matches, talk, profile, &[], named, password)
+    configure(matches, talk, Given { profile, password, ..Given::default() }, named)
 }
 
 /// Brokers that no profile is about: those of a cluster that klog itself started.
 pub fn config_of_own(matches: &ArgMatches, talk: Talk, brokers: &str, by: &str) -> anyhow::Result<Target> {
-    configure(matches, talk, None, &[], Named::new(brokers, By::Typed(by.to_owned())), password())
+    let given = Given { password: password(), file: ClientFile::read(matches, talk)?, ..Given::default() };
+    configure(matches, talk, given, Named::new(brokers, By::Typed(by.to_owned())))
 }
 
 /// What the environment gives.
@@ -241,14 +256,22 @@ fn typed_profile(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("profile").map(String::as_str)
 }
 
-fn configure(
-    matches: &ArgMatches,
-    talk: Talk,
-    profile: Option<&Profile>,
-    defaults: &[(&str, &str)],
-    mut named: Named,
+/// What `-X` says.
+fn properties(matches: &ArgMatches) -> impl Iterator<Item = &str> {
+    matches.get_many::<String>("property").into_iter().flatten().map(String::as_str)
+}
+
+/// Who sets properties. Each counts more than the one before, and `-X` most.
+#[derive(Default)]
+struct Given<'a> {
+    defaults: &'a [(&'a str, &'a str)],
+    profile: Option<&'a Profile>,
     password: Option<String>,
-) -> anyhow::Result<Target> {
+    file: ClientFile,
+}
+
+fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -> anyhow::Result<Target> {
+    let Given { defaults, profile, password, file } = given;
     talk.explain(format!("brokers {} ({})", named.brokers, named.by));
     let mut client = servers(&named.brokers, &named.by.to_string())?;
     for (key, value) in defaults {
@@ -260,14 +283,18 @@ fn configure(
     if let Some(password) = password {
         client.set("sasl.password", &password)?;
     }
-    for property in matches.get_many::<String>("property").into_iter().flatten() {
+    for (key, value) in &file.properties {
+        client.set(key, value).with_context(|| file.path.clone())?;
+    }
+    for property in properties(matches) {
         let Some((key, value)) = property.split_once('=') else {
             return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
         };
-        client.set(key, value)?;
-        if key == "bootstrap.servers" {
-            named = Named::new(value, By::Typed(format!("-X {key}")));
+        // Whose properties count was decided by `named`, so no others may be asked.
+        if key == BROKERS && !matches!(&named.by, By::Typed(flag) if flag.ends_with(BROKERS)) {
+            return Err(Failure::usage(format!("-X {key}: the brokers are named by {}", named.by)).into());
         }
+        client.set(key, value)?;
     }
     Ok(Target { client, named })
 }
@@ -289,10 +316,10 @@ pub fn servers(servers: &str, source: &str) -> Result<ClientConfig, Failure> {
 /// The brokers, and the profile whose properties count with them. Those of a profile are for its own brokers: it may hold a password,
 /// which is nobody else's to see. Who types both `-b` and `--profile` wants them together; who types a profile alone means its brokers, so
 /// nothing is done at others that the environment names.
-fn choose<'a>(given: Option<&str>, environment: Option<&str>, picked: Option<Picked<'a>>) -> Result<Option<Chosen<'a>>, Failure> {
+fn choose<'a>(given: Option<(&str, &str)>, environment: Option<&str>, picked: Option<Picked<'a>>) -> Result<Option<Chosen<'a>>, Failure> {
     let environment = environment.filter(|brokers| !brokers.is_empty());
     Ok(Some(match (given, environment, picked) {
-        (Some(brokers), _, _) => typed(brokers, "-b", picked),
+        (Some((brokers, by)), _, _) => typed(brokers, by, picked),
         (None, Some(brokers), Some(Picked { name, profile, typed: true })) if !is_of(brokers, profile) => {
             let message = format!("--profile {name} was given, but KLOG_BROKERS names other brokers, {brokers}");
             let hint = format!("without KLOG_BROKERS the profile's count; -b {} names them", profile.brokers);
@@ -379,7 +406,8 @@ mod tests {
             (None, None, prod, Some("p:1,p:2 (the profile 'prod')")),
             (None, None, None, None),
         ] {
-            let chosen = choose(given, environment, picked).unwrap().map(|(named, _)| format!("{} ({})", named.brokers, named.by));
+            let chosen =
+                choose(given.zip(Some("-b")), environment, picked).unwrap().map(|(named, _)| format!("{} ({})", named.brokers, named.by));
             assert_eq!(chosen.as_deref(), named, "{given:?} {environment:?}");
         }
     }
@@ -402,7 +430,7 @@ mod tests {
             (Some("a:1"), None, typed, true),
             (None, Some("p:1"), typed, true),
         ] {
-            let (named, profile) = choose(given, environment, picked).unwrap().unwrap();
+            let (named, profile) = choose(given.zip(Some("-b")), environment, picked).unwrap().unwrap();
             assert_eq!(profile.is_some(), count, "{named:?}");
             // Where they do not count, a connection that fails may have wanted them.
             assert_eq!(named.left_out.as_deref(), (!count).then_some("prod"), "{named:?}");

@@ -8,5 +8,6 @@ pub mod internal;
 pub mod jsonl;
 pub mod offsets;
 pub mod positions;
+pub mod properties;
 pub mod row;
 pub mod time;

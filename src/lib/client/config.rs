@@ -293,6 +293,11 @@ impl Property {
     pub fn is_secret(&self) -> bool {
         self.key.ends_with("password") || self.key == "sasl.jaas.config"
     }
+
+    /// Whether its value is the path of a file.
+    pub fn is_file(&self) -> bool {
+        self.expects == PEM
+    }
 }
 
 impl ClientConfig {
@@ -328,6 +333,7 @@ const PASSWORD: &str = "a password";
 const SWITCH: &str = "true or false";
 const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
 const PEM: &str = "a file in PEM";
+const STORE: &str = "PEM, which keytool -list -rfc writes of a trust store and openssl pkcs12 -nodes of a key store";
 
 /// Every property, in order of name.
 pub const PROPERTIES: &[Property] = &[
@@ -380,7 +386,14 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "compression.type",
         expects: "none, gzip, snappy, lz4 or zstd, gzip and zstd also as gzip:level and zstd:level",
-        apply: |c, v| put(&mut c.producer.compression, Codec::parse(v)),
+        apply: |c, v| {
+            c.producer.compression = match (Codec::parse(v)?, c.producer.compression) {
+                // The level has a property of its own, which may come first.
+                (Codec::Gzip(None), same @ Codec::Gzip(_)) | (Codec::Zstd(None), same @ Codec::Zstd(_)) => same,
+                (codec, _) => codec,
+            };
+            Some(())
+        },
     },
     Property {
         key: "compression.zstd.level",
@@ -522,9 +535,9 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property { key: "ssl.key.location", expects: PEM, apply: |c, v| put(&mut c.security.key, file(v)) },
     Property { key: "ssl.keystore.location", expects: PEM, apply: |c, v| put(&mut c.security.certificate, file(v)) },
-    Property { key: "ssl.keystore.type", expects: "PEM", apply: |_, v| (v == "PEM").then_some(()) },
+    Property { key: "ssl.keystore.type", expects: STORE, apply: |_, v| (v == "PEM").then_some(()) },
     Property { key: "ssl.truststore.location", expects: PEM, apply: |c, v| put(&mut c.security.authorities, file(v)) },
-    Property { key: "ssl.truststore.type", expects: "PEM", apply: |_, v| (v == "PEM").then_some(()) },
+    Property { key: "ssl.truststore.type", expects: STORE, apply: |_, v| (v == "PEM").then_some(()) },
     Property { key: "transaction.timeout.ms", expects: MS, apply: |c, v| put(&mut c.producer.transaction_timeout, ms(v)) },
 ];
 
@@ -650,6 +663,27 @@ mod tests {
         {
             assert!(matches!(check(key, value), Err(ConfigError::BadValue { key: named, .. }) if named == key), "{key}={value}");
         }
+    }
+
+    #[test]
+    fn a_level_may_come_before_its_codec() {
+        let mut config = check("compression.gzip.level", "9").expect("known");
+        config.set("compression.type", "gzip").expect("known");
+        assert_eq!(config.producer.compression, Codec::Gzip(Some(9)));
+    }
+
+    #[test]
+    fn a_login_module_is_read_as_java_reads_it() {
+        for (options, password) in [
+            (r#"username="u" password="p";"#, "p"),
+            ("password=p username=u;", "p"),
+            (r#"username = "u"password='p' ;"#, "p"),
+            (r#"password="a username=\"x\";" username="u";"#, r#"a username="x";"#),
+        ] {
+            let security = check("sasl.jaas.config", &format!("a.PlainLoginModule required {options}")).expect(options).security;
+            assert_eq!((security.username.as_str(), security.password), ("u", Password::new(password)), "{options}");
+        }
+        assert!(check("sasl.jaas.config", r#"a.PlainLoginModule required username="u" password="p;"#).is_err());
     }
 
     #[test]

@@ -46,6 +46,20 @@ pub struct SecurityConfig {
 }
 
 impl SecurityConfig {
+    /// Fails, with the file's name, where TLS is wanted and a file for it cannot be used. A client reads them for each connection, and
+    /// would take every broker for one that cannot be reached.
+    pub fn check_files(&self) -> io::Result<()> {
+        if !self.tls {
+            return Ok(());
+        }
+        self.authorities.as_deref().map(|file| authorities(Some(file))).transpose()?;
+        self.own_certificate().map(drop)
+    }
+
+    fn own_certificate(&self) -> io::Result<Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>> {
+        self.certificate.as_ref().map(|file| certificate_and_key(file, self.key.as_ref().unwrap_or(file))).transpose()
+    }
+
     /// `security.protocol`.
     pub(super) fn set_protocol(&mut self, name: &str) -> Option<()> {
         (self.login, self.tls) = match name.to_ascii_uppercase().as_str() {
@@ -69,20 +83,30 @@ impl SecurityConfig {
     }
 }
 
-/// An option of a login module, with or without quotes.
-fn option(text: &str, name: &str) -> Option<String> {
-    let given = text.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))?;
-    // A quoted value may hold spaces, so it is read from the whole text.
-    let start = given.as_ptr() as usize - text.as_ptr() as usize;
-    let rest = text.get(start..)?;
-    let Some(quote) = rest.chars().next().filter(|quote| matches!(quote, '"' | '\'')) else {
-        return Some(given.trim_end_matches(';').to_owned());
+/// An option of a login module. Those before it are read too, for a value in quotes may look like one.
+fn option(mut text: &str, name: &str) -> Option<String> {
+    loop {
+        let (before, rest) = text.split_once('=')?;
+        let (value, rest) = option_value(rest.trim_start())?;
+        if before.split_whitespace().next_back() == Some(name) {
+            return Some(value);
+        }
+        text = rest;
+    }
+}
+
+/// The value with which `text` begins, with or without quotes, and what follows it.
+fn option_value(text: &str) -> Option<(String, &str)> {
+    let mut letters = text.chars();
+    let Some(quote) = letters.next().filter(|quote| matches!(quote, '"' | '\'')) else {
+        let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+        return Some((word.trim_end_matches(';').to_owned(), rest));
     };
-    let (mut value, mut letters) = (String::new(), rest.chars().skip(1));
+    let mut value = String::new();
     loop {
         match letters.next()? {
             '\\' => value.push(letters.next()?),
-            letter if letter == quote => return Some(value),
+            letter if letter == quote => return Some((value, letters.as_str())),
             letter => value.push(letter),
         }
     }
@@ -140,8 +164,9 @@ fn tls_config(config: &SecurityConfig) -> io::Result<TlsConfig> {
     let itself = config.authorities.as_deref().map(certificates).transpose()?.unwrap_or_default();
     let trust = Trust { authorities, itself, any_name: config.any_name };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(trust));
-    let Some(file) = &config.certificate else { return Ok(builder.with_no_client_auth()) };
-    let (certificates, key) = certificate_and_key(file, config.key.as_ref().unwrap_or(file))?;
+    let (Some(file), Some((certificates, key))) = (&config.certificate, config.own_certificate()?) else {
+        return Ok(builder.with_no_client_auth());
+    };
     builder.with_client_auth_cert(certificates, key).map_err(|error| bad(error, file))
 }
 

@@ -9,7 +9,7 @@ use clap_complete::Shell;
 use super::{COMMON, Flag, Live, Takes, VERBS, Verb};
 
 /// What says whose names are meant.
-const TO_WHOM: [&str; 3] = ["brokers", "property", "profile"];
+const TO_WHOM: [&str; 4] = ["brokers", "property", "properties", "profile"];
 
 /// For each question to the brokers: a shell stands still meanwhile.
 const PATIENCE: &str = "default.api.timeout.ms=3000";

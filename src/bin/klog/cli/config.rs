@@ -82,9 +82,13 @@ pub const PROFILE: Verb = Verb {
         },
         Verb {
             name: "set",
-            about: "Make a profile of -b and -X, or change what they name",
-            more: "",
-            examples: &[("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "a profile, made or changed")],
+            about: "Make a profile of -b, -F and -X, or change what they name",
+            more: "What the file of -F says is copied. Properties that klog does not have are named and not used, as with every verb; nor are \
+                   group.id and group.instance.id, which say who another program is.",
+            examples: &[
+                ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "a profile, made or changed"),
+                ("klog profile set cloud -F client.properties", "brokers and login that Kafka's tools or kcat have already"),
+            ],
             flags: &[PROFILE_NAME.required()],
             verbs: &[],
             run: Some(profile::set),

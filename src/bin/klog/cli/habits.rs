@@ -92,8 +92,8 @@ fn is_needless(verb: &Command, flag: &str) -> Result<bool, Failure> {
     }
 }
 
-/// The verb for a letter by which kcat is told what to do.
-pub(super) fn of_kcat(error: &clap::Error) -> Option<String> {
+/// What is typed here for a flag of kcat or of Kafka's tools.
+pub(super) fn of_others(error: &clap::Error) -> Option<String> {
     let flag = error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument)?.to_string();
     let verb = match flag.as_str() {
         "-C" => "consume",
@@ -101,6 +101,8 @@ pub(super) fn of_kcat(error: &clap::Error) -> Option<String> {
         "-G" => "consume -g GROUP",
         "-L" => "topic describe",
         "-Q" => "topic offsets",
+        "--command-config" | "--producer.config" | "--consumer.config" => return Some("-F FILE reads such a file".to_owned()),
+        "--bootstrap-server" => return Some("-b HOST:PORT names brokers".to_owned()),
         _ => return None,
     };
     Some(format!("klog {verb} does what kcat {flag} does, and needs no such flag"))

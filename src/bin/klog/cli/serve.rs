@@ -21,9 +21,13 @@ pub const VERB: Verb = Verb {
         ("klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3", "a node for the network"),
     ],
     flags: &[
-        one("config", "FILE", "Read settings from a YAML file: `listen`, `data` and the like, and Kafka's broker keys")
-            .short('c')
-            .live(Live::Files),
+        one(
+            "config",
+            "FILE",
+            "Read settings from a YAML file: `listen`, `data` and the like, and Kafka's broker keys; or from a FILE.properties",
+        )
+        .short('c')
+        .live(Live::Files),
         many("set", "KEY=VALUE", "Set a broker key by Kafka's name, over the file"),
         one("node-id", "N", "This node's id [default: 1]"),
         one(

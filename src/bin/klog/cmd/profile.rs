@@ -7,6 +7,7 @@ use klog::client::PROPERTIES;
 use serde_json::json;
 
 use super::flags::{setting, text, texts};
+use crate::client_file::{BROKERS, ClientFile};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::profiles::Profiles;
@@ -49,12 +50,18 @@ pub fn properties(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// Makes or changes one.
 pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let name = name(matches);
-    let brokers = text(matches, "brokers");
-    let properties: Vec<(&str, &str)> = texts(matches, "property").into_iter().map(setting).collect::<Result<_, _>>()?;
-    let mut probe = session::servers(brokers.unwrap_or("localhost"), "-b")?;
-    for (key, value) in &properties {
+    let given = ClientFile::read(matches, talk)?;
+    let (brokers, by) = session::typed_brokers(matches).or_else(|| Some((given.brokers.as_deref()?, given.path.as_str()))).unzip();
+    let mut probe = session::servers(brokers.unwrap_or("localhost"), by.unwrap_or_default())?;
+    let typed: Vec<(&str, &str)> = texts(matches, "property").into_iter().map(setting).collect::<Result<_, _>>()?;
+    let mut properties = Vec::new();
+    for (key, value) in given.properties.iter().map(|(key, value)| (key.as_str(), value.as_str())).chain(typed) {
         // A profile that no verb could use is refused when it is made.
         probe.set(key, value)?;
+        // Verbs are typed in any folder.
+        let is_file = PROPERTIES.iter().any(|property| property.key == key && property.is_file());
+        let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value.to_owned() };
+        properties.extend((key != BROKERS).then(|| (key.to_owned(), value)));
     }
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);
@@ -64,8 +71,9 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {
             brokers.clone_into(&mut profile.brokers);
+            profile.properties.remove(BROKERS);
         }
-        profile.properties.extend(properties.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+        profile.properties.extend(properties);
         Ok(())
     })?;
     done(name, "set", talk)

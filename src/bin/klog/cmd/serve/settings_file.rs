@@ -1,5 +1,5 @@
-//! The YAML file of `klog serve -c`: the long flags of the verb and Kafka's broker keys, side by side in one mapping.
-//! Owns where in the file something is wrong; must never know what a setting does.
+//! The YAML file of `klog serve -c`: the long flags of the verb and Kafka's broker keys, side by side in one mapping; or
+//! Kafka's `server.properties`. Owns where in the file something is wrong; must never know what a setting does.
 
 use std::fmt;
 use std::path::Path;
@@ -9,10 +9,20 @@ use klog::config::{text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
+use crate::text::properties;
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
-    let text = text::read(path).with_context(|| format!("reading {}", path.display()))?;
+    let reading = || format!("reading {}", path.display());
+    if path.extension().is_some_and(|extension| extension == "properties") {
+        for entry in properties::read(path).with_context(reading)? {
+            let told = |why| if entry.is_named() { why } else { "it is no setting that klog takes".to_owned() };
+            take(&entry.key, &entry.value)
+                .map_err(|why| Failure::usage(format!("{}, line {}: {}", path.display(), entry.line, told(why))))?;
+        }
+        return Ok(());
+    }
+    let text = text::read(path).with_context(reading)?;
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
         return Ok(());
     }
