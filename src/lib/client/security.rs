@@ -122,7 +122,7 @@ fn pem(file: &str) -> io::Result<Vec<u8>> {
     match text::decode(&bytes) {
         Ok(text) => Ok(text.into_bytes()),
         // What stands around the blocks may be in any encoding (RFC 7468, section 2).
-        Err(_) if memchr::memmem::find(&bytes, b"-----BEGIN ").is_some() => Ok(bytes),
+        Err(_) if memchr::memmem::find(&bytes, b"-BEGIN ").is_some() => Ok(bytes),
         Err(_) => Err(bad(NOT_PEM, file)),
     }
 }
