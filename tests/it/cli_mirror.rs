@@ -10,6 +10,7 @@ use klog::wire::api::k03_metadata::MetadataRequest;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
+use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
 
 /// A mirror that follows, and what it says.
@@ -318,4 +319,42 @@ fn a_mirror_that_follows_outlives_a_topic_that_shrinks_while_it_is_taken_in() {
     mirror.says("new in the source: a");
     ok(&from.node, &["produce", "a"], b"2\n");
     until_it_has(&to, "a", "2\n");
+}
+
+#[test]
+fn what_is_left_after_a_trim_is_copied_wherever_other_readers_begin() {
+    for verb in ["topic copy t c -b FROM", "mirror FROM TO"] {
+        let (from, to) = (Watched::start(), Node::start());
+        ok(&from.node, &["produce", "t"], b"1\n2\n3\n");
+        from.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "1", "-y"]));
+        let words = verb.replace("FROM", &from.address).replace("TO", to.address()) + " -X auto.offset.reset=latest";
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(words.split(' ')).timeout(LONG).assert().success();
+        let (node, topic) = if verb.starts_with("mirror") { (&to, "t") } else { (&from.node, "c") };
+        check(node, &["consume", topic, "-e"], "2\n3\n");
+    }
+}
+
+#[test]
+fn a_mirror_that_follows_begins_without_a_partition_that_nobody_leads() {
+    let (from, to) = (Place::new(), Node::start());
+    from.cluster("up -d -n 3 --port auto").good();
+    from.words("topic create t --assign 1,3,3").good();
+    let write = |partition: u32, line: &str| {
+        std::fs::write(from.path("line"), line).unwrap();
+        from.words(&format!("produce t -p {partition} -l {}", from.path("line").display())).good();
+    };
+    let brokers = from.status()["brokers"].as_str().unwrap().to_owned();
+    write(1, "before");
+    from.klog(&["mirror", &brokers, to.address()]).good();
+    (0..3).for_each(|partition| write(partition, "since"));
+    from.cluster("stop 3").good();
+    let has = |partition: &str, expected: &[u8]| {
+        until("it is mirrored", LONG, || (klog(&to, &["consume", "t", "-e", "-p", partition], b"").stdout == expected).then_some(()));
+    };
+    let mut mirror = Follower::start(&brokers, &to);
+    mirror.says("it is mirrored when its leader answers");
+    has("0", b"since\n");
+    from.cluster("start 3").good();
+    has("1", b"before\nsince\n");
+    has("2", b"since\n");
 }

@@ -22,7 +22,7 @@ use serde_json::json;
 use super::flags::{number, patterns, text, texts};
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{Pumped, Relay, Route, target_remade};
+use super::relay::{Pumped, Relay, Route, open_source, target_remade};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{Report, count_of, size_of};
@@ -50,7 +50,7 @@ type Settings = BTreeMap<String, String>;
 /// Copies what there is, or follows.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let place = |flag| session::config_of_side(matches, talk, text(matches, flag).unwrap_or_default(), &flag.to_uppercase());
-    let from = Session::open_parallel(place("from")?).context("the source")?;
+    let from = open_source(place("from")?).context("the source")?;
     let to = Session::open_parallel(place("to")?).context("the target")?;
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
     if source.id.is_some() && source.id == target.id {
@@ -224,14 +224,20 @@ impl Mirror {
         let written = if follow { Ends::default() } else { Ends::read(&self.from, &tps)? };
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
         ends.tell_held_back(&written, self.talk);
+        let mut positions = Vec::new();
         for (tp, error) in std::mem::take(&mut ends.failed) {
-            if !is_gone(&error) {
+            if is_gone(&error) {
+                gone.insert(tp.topic);
+            } else if follow && error.is_retriable() {
+                // Who follows waits for a partition that loses its leader later, too.
+                self.talk.warn(format!("{error}: it is mirrored when its leader answers"));
+                let earlier = noted.get(&tp).filter(|(_, trail)| *trail != Trail::default());
+                positions.push((tp, earlier.map_or(Position::Earliest, |(at, trail)| Position::resumed(*at, trail.epoch)), None));
+            } else {
                 return Err(error.into());
             }
-            gone.insert(tp.topic);
         }
         gone.iter().try_for_each(|topic| self.lose(topic))?;
-        let mut positions = Vec::new();
         let mut total = 0;
         let mut added = BTreeSet::new();
         for tp in &tps {

@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 
 use klog::client::{
     ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
-    Position, Producer, TopicWriter,
+    OffsetReset, Position, Producer, TopicWriter,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
 use super::place;
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::session::{LEADERLESS_MAX, Session};
+use crate::session::{LEADERLESS_MAX, Session, Target};
 use crate::signals::Stop;
 use retention::Retention;
 use trail::Trail;
@@ -408,6 +408,15 @@ impl<'a> Relay<'a> {
     pub fn abandon(self) {
         let _ = self.to.wait(self.producer.close());
     }
+}
+
+/// Connects to the cluster that is read. Where records were deleted before they were read, those that are left come: settings that were made
+/// for other readers may say that they begin at the end.
+pub fn open_source(mut source: Target) -> anyhow::Result<Session> {
+    if source.client.consumer.offset_reset != OffsetReset::None {
+        source.client.consumer.offset_reset = OffsetReset::Earliest;
+    }
+    Session::open_parallel(source)
 }
 
 /// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_note, target_remade};
+use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, open_source, source_cut, target_note, target_remade};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -34,7 +34,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let partitions: Option<i32> = number(matches, "partitions")?;
     let replicas: Option<i16> = number(matches, "replicas")?;
-    let session = Session::open_parallel(session::config(matches, talk)?)?;
+    let session = open_source(session::config(matches, talk)?)?;
     let source = session.wait(session.client.topic_now(&from, false))?;
     let tps = place::partitions_of(&session, from.as_str(), None)?;
     let as_of = session.client.cluster();
