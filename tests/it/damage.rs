@@ -258,6 +258,25 @@ fn a_damaged_commit_is_told_and_not_served() {
     check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
 }
 
+#[test]
+fn a_follower_says_where_its_leader_sends_damage() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    place.words("topic create t --assign 1:2").good();
+    place.cluster("stop 2").good();
+    for line in ["first", "second"] {
+        fs::write(place.path("line"), line).unwrap();
+        place.words(&format!("produce t -l {}", place.path("line").display())).good();
+    }
+    let segment = place.clusters().join("dev/node-1/t-0/00000000000000000000.log");
+    let mut begin = [0; 256];
+    fs::File::open(&segment).unwrap().read_at(&mut begin, 0).unwrap();
+    write_at(&segment, begin.windows(6).position(|bytes| bytes == b"second").unwrap() as u64, b"w");
+    place.cluster("start 2").good();
+    let told = "t-0: a batch came damaged from the leader at offset 1,";
+    until(told, LONG, || place.cluster("logs 2").good().stdout.contains(told).then_some(()));
+}
+
 /// Node 1 of three is the last in sync of topic `t`, which has the lines `a` and `b`; `accident` is given its folder and a copy of it from before
 /// the second line. Returns the cluster, which is down.
 fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, &Path)) -> Place {

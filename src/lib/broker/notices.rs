@@ -38,6 +38,10 @@ pub(super) enum Notice {
     Vanished { folder: PathBuf },
     #[error("{tp} cannot be {what}: {why}. Other partitions that fail so will not be named")]
     Failed { tp: TopicPartition, what: Work, why: String },
+    #[error(
+        "{tp}: a batch came damaged from the leader at offset {at}, and is asked for again: if this replica stays out of sync, klog log verify checks the leader's folder"
+    )]
+    CameDamaged { tp: TopicPartition, at: Offset },
     #[error("{0}; the node goes on without it")]
     Checkpoint(FolderError),
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]
@@ -123,6 +127,11 @@ impl Notices {
     pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &std::io::Error) {
         let cause = format!("{what:?} {:?} {:?}", why.kind(), why.raw_os_error());
         self.add_as(cause, &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
+    }
+
+    /// A follower's log ends `at` a batch that it does not take. Told once of a partition, wherever that happens next.
+    pub(super) fn came_damaged(&self, tp: &TopicPartition, at: Offset) {
+        self.add_as(format!("damaged {tp}"), &Notice::CameDamaged { tp: tp.clone(), at });
     }
 
     pub(super) fn sent_away(&self, why: Unwelcome) {

@@ -112,6 +112,9 @@ impl Partition {
                 let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
                 let (segments_count, start) = (log.segments_count(), log.start());
                 let appended = log.append_as_follower(batches, now);
+                if let Err(AppendError::Damaged(_)) = appended {
+                    self.notices.came_damaged(&self.tp, log.end());
+                }
                 let chores = Chores::after_append(log, segments_count, now);
                 state.log_grown(tick, asked.from);
                 appended.inspect_err(|error| self.note_failure(Work::Copy, error))?;
