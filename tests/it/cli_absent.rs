@@ -70,6 +70,40 @@ fn what_a_node_took_with_it_is_missed() {
 }
 
 #[test]
+fn who_takes_the_only_replica_away_is_told() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    for topic in ["safe --assign 3:1", "single --assign 1,3", "too --assign 3"] {
+        place.words(&format!("topic create {topic}")).good();
+    }
+    for (away, back) in [("kill", "start"), ("stop", "start"), ("pause", "resume")] {
+        // The note is left out where the machine stands still.
+        until(away, LONG, || {
+            let said = place.cluster(&format!("{away} 3")).good().stderr;
+            place.cluster(&format!("{back} 3")).good();
+            said.contains("partitions of 'single' and of 1 other topic have no replica").then_some(())
+        });
+    }
+    assert_eq!(place.cluster("kill 2").good().stderr, "");
+}
+
+#[test]
+fn records_that_were_never_sent_say_what_they_waited_for() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.words("topic create t --assign 1:3 -c min.insync.replicas=2").good();
+    place.cluster("stop 3").good();
+    let (lines, failed) = (place.path("lines"), place.path("failed"));
+    std::fs::write(&lines, "a record that is a batch\n".repeat(20)).unwrap();
+    let produce = format!("produce t -l {} --failed {} -X batch.size=1 -X delivery.timeout.ms=1000", lines.display(), failed.display());
+    // Where the machine stands still, the time is over before a broker has answered.
+    until("each has the reason", LONG / 2, || {
+        place.words(&produce).bad(1, &[]);
+        (std::fs::read_to_string(&failed).unwrap().matches("NOT_ENOUGH_REPLICAS").count() == 20).then_some(())
+    });
+}
+
+#[test]
 fn nodes_that_all_stand_still_are_no_cluster_that_is_well() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();

@@ -40,7 +40,7 @@ pub use process::Process;
 pub use signals::{End, Ends};
 pub use silence::admit_launcher;
 pub use state::{ClusterState, NodeState, State, Wanted};
-pub use status::{NodeStatus, Partitions, Role, Status};
+pub use status::{NodeStatus, Partitions, Role, Status, stranded};
 pub use throw_away::{ThrowAway, follow_owner};
 pub use up::{Came, NODES_DEFAULT, Plan, Up};
 pub use watch::{Change, Watch};

@@ -1,7 +1,7 @@
 //! What the nodes of a cluster do now: what the system says of their processes, and what those that answer say of the cluster. Owns whose
 //! word counts when they differ; must never know how it is shown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -17,6 +17,8 @@ use crate::wire::api::k55_describe_quorum::{DescribeQuorumRequest, RequestPartit
 
 /// How long a node may take to answer before it counts as silent.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The same for an answer that nobody has asked for.
+const GLANCE: Duration = Duration::from_millis(500);
 /// The topic under which the quorum's log is described.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Bytes of a block, as the file system counts them.
@@ -109,6 +111,23 @@ impl Status {
         let nodes = state.nodes.iter().map(|node| status_of(state, node, said.as_ref(), &answered)).collect();
         Status { name: state.name.clone(), brokers: state.brokers(), nodes, partitions: said.as_ref().map(|said| partitions(state, said)) }
     }
+}
+
+/// The topics, in order of name, that have a partition with a replica on one of `gone` and none on a node that runs. Nothing where no node
+/// says it at once: who has just killed one may be measuring.
+pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
+    let running: Vec<&NodeState> = state.nodes.iter().filter(|node| node.state() == State::Running).collect();
+    let asked = async {
+        let node = running.iter().find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
+        let connection = probe::connect(&Address::of(node).at, GLANCE).await.ok()?;
+        connection.call(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await.ok()
+    };
+    let Ok(Some(metadata)) = tokio::time::timeout(GLANCE, asked).await else { return Vec::new() };
+    let is_gone = |replica: &i32| gone.iter().any(|id| id.get() == *replica);
+    let serves = |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
+    let is_stranded = |replicas: &[i32]| replicas.iter().any(is_gone) && !replicas.iter().any(serves);
+    let topics = metadata.topics.into_iter().filter(|topic| topic.partitions.iter().any(|partition| is_stranded(&partition.replica_nodes)));
+    BTreeSet::from_iter(topics.filter_map(|topic| topic.name)).into_iter().collect()
 }
 
 /// The word of the node that knows most: the newest term, then the longest committed log. One that is cut off lives in an older one.

@@ -146,9 +146,10 @@ impl Sender {
             return self.failed(tp, batch, failure);
         }
         *lock(&self.accumulator.setback.failure) = Some(failure.again());
-        batch.failure = Some(failure);
+        batch.failure = Some(failure.again());
         self.back_off(tp, batch.attempts);
         if let Some(lane) = self.lanes.get_mut(tp) {
+            lane.refusal = Some(failure);
             lane.give_back(batch);
         }
     }

@@ -40,6 +40,8 @@ pub(super) struct Lane {
     pub(super) last_stored: Option<Instant>,
     /// Since when batches come back, with none stored meanwhile.
     pub(super) failing_since: Option<Instant>,
+    /// Why the last of them came back. Those that wait behind it have no failure of their own.
+    pub(super) refusal: Option<ClientError>,
     /// No try before that time.
     pub(super) not_before: Option<Instant>,
     /// Since when the topic or partition is not in the metadata.
@@ -64,6 +66,7 @@ impl Lane {
             last_sent: None,
             last_stored: None,
             failing_since: None,
+            refusal: None,
             not_before: None,
             missing_since: None,
             stopped_by: None,
@@ -97,7 +100,7 @@ impl Lane {
     /// A batch is stored that ends before that sequence.
     pub(super) fn stored(&mut self, identity: Option<Identity>, end: Sequence) {
         self.last_stored = Some(Instant::now());
-        self.failing_since = None;
+        (self.failing_since, self.refusal) = (None, None);
         self.known_as = identity.map(|identity| identity.id).filter(|_| self.is_in_flight() || self.has_batches());
         if self.stored_end.is_none_or(|known| is_before(known, end)) {
             self.stored_end = Some(end);

@@ -555,7 +555,8 @@ impl Sender {
         if progress.is_some_and(|at| now < at + limit) {
             return;
         }
-        let what = format!("storing records in {tp}");
+        let why = self.cut_off(tp, leader, now).or_else(|| lane.refusal.as_ref().map(ClientError::again));
+        let what = why.map_or_else(|| format!("storing records in {tp}"), |why| format!("{why}, so storing records in {tp}"));
         let error = ClientError::Timeout { what, after: limit, setting: "delivery.timeout.ms" };
         self.fail_lane(tp, now.checked_sub(limit), &error);
     }

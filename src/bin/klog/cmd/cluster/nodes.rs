@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, Status};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, Status, stranded};
 use klog::types::BrokerId;
 use serde_json::json;
 
 use super::{failure, home, interruptible, interruptible_by, node_ids, program, runtime, unless_kept};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::report::{Report, list_of};
+use crate::report::{Report, count_of, list_of};
 
 /// How long a rolling restart waits until no partition lacks a replica.
 const WHOLE_MAX: Duration = Duration::from_secs(120);
@@ -18,7 +18,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Kills nodes.
 pub fn kill(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    each(matches, talk, "killed", async |cluster, id| cluster.kill(id))
+    each(matches, talk, "killed", async |cluster, id| cluster.kill(id))?;
+    tell_stranded(matches, talk)
 }
 
 /// Lets nodes stand still.
@@ -44,7 +45,21 @@ pub fn pause(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         Ok(())
     }))?;
-    report.finish()
+    report.finish()?;
+    tell_stranded(matches, talk)
+}
+
+/// Topics have one replica unless somebody says otherwise, which who takes a node away to see a failover does not expect.
+fn tell_stranded(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
+    let Some(state) = home(matches)?.read().ok().flatten().filter(|_| !talk.quiet) else { return Ok(()) };
+    let topics = runtime()?.block_on(stranded(&state, &node_ids(matches)?));
+    let Some(first) = topics.first() else { return Ok(()) };
+    let more = if topics.len() == 1 { String::new() } else { format!(" and of {}", count_of(topics.len() as u64 - 1, "other topic")) };
+    talk.note(format!(
+        "partitions of '{first}'{more} have no replica on a node that runs, and cannot be used until one is back; \
+         klog topic replicas gives a topic more of them then"
+    ));
+    Ok(())
 }
 
 /// Lets nodes go on.
@@ -105,7 +120,8 @@ pub fn stop(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let ids = known(&cluster, ids, &mut report);
         stop_all(&mut cluster, &ids, &mut report, talk).await
     }))?;
-    report.finish()
+    report.finish()?;
+    tell_stranded(matches, talk)
 }
 
 async fn stop_all(cluster: &mut Cluster, ids: &[BrokerId], report: &mut Report, talk: Talk) -> Result<(), ClusterError> {
