@@ -4,7 +4,9 @@
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{ClientConfig, ConfigError};
+use klog::types::shown_key;
 
+use crate::cmd::flags::texts;
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::text::properties::{self, Entry};
@@ -22,6 +24,17 @@ const ALIASES: [(&str, &str); 7] = [
     ("request.required.acks", "acks"),
     ("fetch.wait.max.ms", "fetch.max.wait.ms"),
 ];
+
+/// Properties that a client takes by either name.
+const SYNONYMS: [[&str; 2]; 3] = [
+    ["sasl.mechanism", "sasl.mechanisms"],
+    ["ssl.ca.location", "ssl.truststore.location"],
+    ["ssl.certificate.location", "ssl.keystore.location"],
+];
+
+/// How the keys begin that say who is trusted, what is seen and what counts as stored. A value that klog cannot take is an error there; others
+/// only tune, and should keep nobody from listing topics.
+const BINDING: [&str; 6] = ["acks", BROKERS, "isolation.level", "sasl.", "security.", "ssl."];
 
 /// These say who the other program is. With them a look at a topic would take records from its group, or put it out of that.
 const OF_ITS_OWNER: [&str; 2] = ["group.id", "group.instance.id"];
@@ -53,37 +66,80 @@ pub fn typed(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("properties").map(String::as_str)
 }
 
+/// Whether setting `key` leaves nothing of `other`.
+pub fn replaces(key: &str, other: &str) -> bool {
+    let is_in_jaas = key == "sasl.jaas.config" && ["sasl.username", "sasl.password"].contains(&other);
+    key == other || is_in_jaas || SYNONYMS.contains(&[key, other]) || SYNONYMS.contains(&[other, key])
+}
+
 impl ClientFile {
     /// Reads the one that was typed, and says what of it does not count. Without one there are no properties.
     pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<ClientFile> {
         let Some(path) = typed(matches) else { return Ok(ClientFile::default()) };
-        let entries = properties::read(path).with_context(|| path.to_owned())?;
+        let entries: Vec<Entry> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(in_kafkas_words).collect();
+        let typed: Vec<&str> = texts(matches, "property").into_iter().filter_map(|typed| Some(typed.split_once('=')?.0)).collect();
+        let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let (mut probe, mut passed_over) = (ClientConfig::default(), Vec::new());
-        for entry in entries {
-            let is_named = entry.is_named();
-            let Entry { line, key, value } = entry;
-            let key = ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| (*name).to_owned());
-            let place = || format!("{path}, line {line}");
-            if let Some((_, instead)) = INLINE.iter().find(|(inline, _)| *inline == key) {
-                let failure = Failure::usage(format!("{}: klog does not read {key}", place()));
-                return Err(failure.hint(format!("its value in a file of its own, which {instead} names")).into());
-            }
-            match probe.set(&key, &value) {
-                _ if OF_ITS_OWNER.contains(&key.as_str()) => passed_over.push(key),
-                Err(ConfigError::Unknown { .. }) => passed_over.push(if is_named { key } else { format!("line {line}") }),
-                Err(error @ ConfigError::BadValue { .. }) => return Err(error).with_context(place),
-                Ok(()) if key == BROKERS => file.brokers = Some(value),
-                Ok(()) => file.properties.push((key, value)),
+        // What -X says may be there because the file's value is of no use here.
+        for entry in entries.iter().filter(|entry| !typed.iter().any(|key| replaces(key, &entry.key))) {
+            match value_of(entry, codec, &mut probe).with_context(|| format!("{path}, line {}", entry.line))? {
+                None => passed_over.push(if entry.is_named() { entry.key.clone() } else { format!("line {}", entry.line) }),
+                Some(value) if entry.key == BROKERS => file.brokers = Some(value),
+                Some(value) => file.properties.push((entry.key.clone(), value)),
             }
         }
-        if file.brokers.is_none() && file.properties.is_empty() && passed_over.iter().any(|key| !key.contains('.')) {
-            let failure = Failure::usage(format!("{path} has no client properties"));
+        // It may name brokers in words of its own, and others would be asked.
+        if passed_over.len() == entries.len() {
+            let failure = Failure::usage(format!("{path} has no client properties that klog uses"));
             return Err(failure.hint("they are lines of KEY=VALUE; klog profile properties lists the keys").into());
         }
         if !passed_over.is_empty() {
             talk.note(format!("{path}: not used: {}", passed_over.join(", ")));
         }
         Ok(file)
+    }
+
+    /// The brokers that were `typed`, else the file's; each with who names them.
+    pub fn brokers_unless<'a>(&'a self, typed: Option<(&'a str, &'a str)>) -> Option<(&'a str, &'a str)> {
+        typed.or_else(|| Some((self.brokers.as_deref()?, &self.path)))
+    }
+}
+
+fn in_kafkas_words(Entry { line, key, value }: Entry) -> Entry {
+    let key = ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| (*name).to_owned());
+    // To librdkafka that is no limit.
+    let value = if key == "delivery.timeout.ms" && value == "0" { u32::MAX.to_string() } else { value };
+    Entry { line, key, value }
+}
+
+/// What `probe` has taken of an entry; nothing where that is passed over. `codec` is the file's.
+fn value_of(Entry { key, value, .. }: &Entry, codec: &str, probe: &mut ClientConfig) -> anyhow::Result<Option<String>> {
+    if let Some((_, instead)) = INLINE.iter().find(|(inline, _)| inline == key) {
+        let failure = Failure::usage(format!("klog does not read {key}"));
+        return Err(failure.hint(format!("its value in a file of its own, which {instead} names")).into());
+    }
+    if key == BROKERS && value.contains('=') {
+        return Err(Failure::usage(format!("{key} has a property in it: does the line end in a backslash?")).into());
+    }
+    let level_of = key.strip_prefix("compression.").and_then(|rest| rest.strip_suffix(".level"));
+    // librdkafka's word for the authorities of the system.
+    let is_default = key == "ssl.ca.location" && value == "probe";
+    if OF_ITS_OWNER.contains(&key.as_str()) || level_of.is_some_and(|of| of != codec) || is_default {
+        return Ok(None);
+    }
+    // Java takes most words in any case.
+    let small = value.to_ascii_lowercase();
+    match probe.set(key, value) {
+        Ok(()) => Ok(Some(value.clone())),
+        Err(ConfigError::Unknown { .. }) => Ok(None),
+        Err(ConfigError::BadValue { .. }) if !key.ends_with(".location") && !key.starts_with("sasl.") && probe.set(key, &small).is_ok() => {
+            Ok(Some(small))
+        }
+        // A line that ends in a backslash has the next one in its value, and that may have a password.
+        Err(ConfigError::BadValue { key, value, expected }) if BINDING.iter().any(|begin| key.starts_with(begin)) => {
+            Err(ConfigError::BadValue { key, value: shown_key(&value), expected }.into())
+        }
+        Err(ConfigError::BadValue { .. }) => Ok(None),
     }
 }

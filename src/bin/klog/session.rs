@@ -17,6 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
 use crate::cmd::cluster::{failure, no_controller};
+use crate::cmd::flags::texts;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
@@ -204,9 +205,14 @@ pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) 
     let profiles = Profiles::read()?;
     let picked = profiles.pick(typed_profile(matches))?;
     let file = ClientFile::read(matches, talk)?;
-    // Who types a profile means its brokers.
-    let of_file = file.brokers.as_deref().filter(|_| typed_profile(matches).is_none()).map(|brokers| (brokers, file.path.as_str()));
-    let given = typed_brokers(matches).or(of_file);
+    let given = file.brokers_unless(typed_brokers(matches));
+    // Either may have a password, which the brokers of the other are not to see.
+    if let (None, Some((brokers, path)), Some(Picked { name, profile, typed: true })) = (typed_brokers(matches), given, picked)
+        && !is_of(brokers, profile)
+    {
+        let failure = Failure::usage(format!("--profile {name} was given, but {path} names other brokers, {brokers}"));
+        return Err(failure.hint("-b says which are asked, with the properties of both").into());
+    }
     let environment = std::env::var("KLOG_BROKERS").ok();
     let (named, profile) = match choose(given, environment.as_deref(), picked)? {
         Some(chosen) => chosen,
@@ -218,7 +224,7 @@ pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) 
 
 /// The brokers that the command line names itself, and by which flag.
 pub fn typed_brokers(matches: &ArgMatches) -> Option<(&str, &'static str)> {
-    let of_property = properties(matches).filter_map(|property| property.strip_prefix(BROKERS)?.strip_prefix('=')).last();
+    let of_property = texts(matches, "property").into_iter().rev().find_map(|property| property.strip_prefix(BROKERS)?.strip_prefix('='));
     let of_flag = matches.get_one::<String>("brokers").map(|brokers| (brokers.as_str(), "-b"));
     of_property.map(|brokers| (brokers, "-X bootstrap.servers")).or(of_flag)
 }
@@ -256,18 +262,13 @@ fn typed_profile(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("profile").map(String::as_str)
 }
 
-/// What `-X` says.
-fn properties(matches: &ArgMatches) -> impl Iterator<Item = &str> {
-    matches.get_many::<String>("property").into_iter().flatten().map(String::as_str)
-}
-
 /// Who sets properties. Each counts more than the one before, and `-X` most.
 #[derive(Default)]
 struct Given<'a> {
     defaults: &'a [(&'a str, &'a str)],
     profile: Option<&'a Profile>,
-    password: Option<String>,
     file: ClientFile,
+    password: Option<String>,
 }
 
 fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -> anyhow::Result<Target> {
@@ -280,13 +281,13 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     for (key, value) in profile.iter().flat_map(|profile| &profile.properties) {
         client.set(key, value).with_context(|| format!("in the profile of {}", profiles::path().unwrap_or_default().display()))?;
     }
-    if let Some(password) = password {
-        client.set("sasl.password", &password)?;
-    }
     for (key, value) in &file.properties {
         client.set(key, value).with_context(|| file.path.clone())?;
     }
-    for property in properties(matches) {
+    if let Some(password) = password {
+        client.set("sasl.password", &password)?;
+    }
+    for property in texts(matches, "property") {
         let Some((key, value)) = property.split_once('=') else {
             return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
         };
@@ -353,7 +354,7 @@ fn of_others(named: Named, picked: Option<Picked<'_>>) -> Chosen<'_> {
 }
 
 /// Whether all of these brokers are the profile's. The protocol before an address says nothing of who is there.
-fn is_of(brokers: &str, profile: &Profile) -> bool {
+pub fn is_of(brokers: &str, profile: &Profile) -> bool {
     let addresses = |brokers: &str| {
         let address = |server: String| {
             let server = server.rsplit_once("://").map_or(server.as_str(), |(_, server)| server);

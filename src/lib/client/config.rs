@@ -535,9 +535,9 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property { key: "ssl.key.location", expects: PEM, apply: |c, v| put(&mut c.security.key, file(v)) },
     Property { key: "ssl.keystore.location", expects: PEM, apply: |c, v| put(&mut c.security.certificate, file(v)) },
-    Property { key: "ssl.keystore.type", expects: STORE, apply: |_, v| (v == "PEM").then_some(()) },
+    Property { key: "ssl.keystore.type", expects: STORE, apply: |_, v| v.eq_ignore_ascii_case("PEM").then_some(()) },
     Property { key: "ssl.truststore.location", expects: PEM, apply: |c, v| put(&mut c.security.authorities, file(v)) },
-    Property { key: "ssl.truststore.type", expects: STORE, apply: |_, v| (v == "PEM").then_some(()) },
+    Property { key: "ssl.truststore.type", expects: STORE, apply: |_, v| v.eq_ignore_ascii_case("PEM").then_some(()) },
     Property { key: "transaction.timeout.ms", expects: MS, apply: |c, v| put(&mut c.producer.transaction_timeout, ms(v)) },
 ];
 
@@ -677,6 +677,7 @@ mod tests {
         for (options, password) in [
             (r#"username="u" password="p";"#, "p"),
             ("password=p username=u;", "p"),
+            (r#"password="a" username="u" password="b\t/*" /* password="c" */; // password="d""#, "b\t/*"),
             (r#"username = "u"password='p' ;"#, "p"),
             (r#"password="a username=\"x\";" username="u";"#, r#"a username="x";"#),
         ] {

@@ -20,7 +20,8 @@ use crate::config::text;
 
 /// Java's programs have their certificates in JKS or PKCS #12.
 const NOT_PEM: &str = "it is not in PEM, which `keytool -list -rfc -keystore FILE` writes of a trust store, \
-                       `openssl pkcs12 -nodes -in FILE` of a key store, and `openssl x509 -inform der -in FILE` of a certificate";
+                       `openssl pkcs12 -nodes -in FILE` of a key store (one in JKS after `keytool -importkeystore`), \
+                       and `openssl x509 -inform der -in FILE` of a certificate";
 
 /// What is set about security, by Kafka's names and librdkafka's.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -83,16 +84,22 @@ impl SecurityConfig {
     }
 }
 
-/// An option of a login module. Those before it are read too, for a value in quotes may look like one.
+/// An option of a login module, as Kafka's `JaasConfig` reads it: the last of that name that stands neither in quotes nor in a comment.
 fn option(mut text: &str, name: &str) -> Option<String> {
-    loop {
-        let (before, rest) = text.split_once('=')?;
+    let mut found = None;
+    while let Some((before, rest)) = text.split_once('=') {
+        let comment = [("/*", "*/"), ("//", "\n")].into_iter().filter_map(|(begin, end)| Some((before.find(begin)?, end))).min();
+        if let Some((at, end)) = comment {
+            text = text[at + 2..].split_once(end).map_or("", |(_, rest)| rest);
+            continue;
+        }
         let (value, rest) = option_value(rest.trim_start())?;
         if before.split_whitespace().next_back() == Some(name) {
-            return Some(value);
+            found = Some(value);
         }
         text = rest;
     }
+    found
 }
 
 /// The value with which `text` begins, with or without quotes, and what follows it.
@@ -105,7 +112,12 @@ fn option_value(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     loop {
         match letters.next()? {
-            '\\' => value.push(letters.next()?),
+            '\\' => value.push(match letters.next()? {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                other => other,
+            }),
             letter if letter == quote => return Some((value, letters.as_str())),
             letter => value.push(letter),
         }

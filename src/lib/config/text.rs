@@ -12,7 +12,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 }
 
 /// UTF-8, or UTF-16 that is marked as such, as Windows PowerShell writes it; without the marks, of which files that were put together have
-/// several. Other bytes are [`io::ErrorKind::InvalidData`], with their line.
+/// several, and with LF for CR LF and for CR. Other bytes are [`io::ErrorKind::InvalidData`], with their line.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
     let text = match bytes {
         [0xff, 0xfe, ..] => utf_16(bytes, u16::from_le_bytes)?,
@@ -23,7 +23,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     if let Some((before, _)) = text.split_once('\0') {
         return Err(no_text(before));
     }
-    Ok(text.split_inclusive('\n').map(|line| line.trim_start_matches(BYTE_ORDER_MARK)).collect())
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n").split_inclusive('\n').map(|line| line.trim_start_matches(BYTE_ORDER_MARK)).collect())
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
@@ -48,8 +48,8 @@ mod tests {
     fn text_is_the_same_however_it_was_saved() {
         let marked = "\u{feff}a: ä\r\nb: 🪵";
         let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-        for bytes in [marked.into(), wide(u16::to_le_bytes), wide(u16::to_be_bytes), "a: ä\r\n\u{feff}b: 🪵".into()] {
-            assert_eq!(decode(&bytes).expect("text"), "a: ä\r\nb: 🪵");
+        for bytes in [marked.into(), wide(u16::to_le_bytes), wide(u16::to_be_bytes), "a: ä\r\u{feff}b: 🪵".into()] {
+            assert_eq!(decode(&bytes).expect("text"), "a: ä\nb: 🪵");
         }
     }
 

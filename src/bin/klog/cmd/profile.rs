@@ -7,7 +7,7 @@ use klog::client::PROPERTIES;
 use serde_json::json;
 
 use super::flags::{setting, text, texts};
-use crate::client_file::{BROKERS, ClientFile};
+use crate::client_file::{BROKERS, ClientFile, replaces};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::profiles::Profiles;
@@ -51,7 +51,7 @@ pub fn properties(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let name = name(matches);
     let given = ClientFile::read(matches, talk)?;
-    let (brokers, by) = session::typed_brokers(matches).or_else(|| Some((given.brokers.as_deref()?, given.path.as_str()))).unzip();
+    let (brokers, by) = given.brokers_unless(session::typed_brokers(matches)).unzip();
     let mut probe = session::servers(brokers.unwrap_or("localhost"), by.unwrap_or_default())?;
     let typed: Vec<(&str, &str)> = texts(matches, "property").into_iter().map(setting).collect::<Result<_, _>>()?;
     let mut properties = Vec::new();
@@ -63,6 +63,7 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value.to_owned() };
         properties.extend((key != BROKERS).then(|| (key.to_owned(), value)));
     }
+    probe.security.check_files()?;
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);
         if is_new && brokers.is_none() {
@@ -70,10 +71,18 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {
+            // Nobody has typed that the login of the brokers before is for these.
+            if by == Some(&given.path) && !session::is_of(brokers, profile) && !std::mem::take(&mut profile.properties).is_empty() {
+                talk.note(format!("{} names other brokers: the properties that '{name}' had are taken out", given.path));
+            }
             brokers.clone_into(&mut profile.brokers);
             profile.properties.remove(BROKERS);
         }
-        profile.properties.extend(properties);
+        for (key, value) in properties {
+            // They are kept in order of name, so the older one might count.
+            profile.properties.retain(|other, _| !replaces(&key, other));
+            profile.properties.insert(key, value);
+        }
         Ok(())
     })?;
     done(name, "set", talk)

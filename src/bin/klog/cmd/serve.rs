@@ -132,6 +132,9 @@ async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Tal
 }
 
 fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
+    if let Some(path) = crate::client_file::typed(matches) {
+        return Err(Failure::usage("-F names the properties of a client").hint(format!("-c {path} reads those of a node")).into());
+    }
     let mut config = ServerConfig::default();
     let mut given = Joining::default();
     if let Some(file) = matches.get_one::<String>("config") {

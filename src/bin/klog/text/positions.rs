@@ -28,7 +28,9 @@ pub fn parse(text: &str, group: &str) -> Result<Positions, Failure> {
         if fields.iter().zip(COLUMNS).all(|(field, column)| field.eq_ignore_ascii_case(column)) {
             continue;
         }
-        let (tp, offset) = position(fields).ok_or_else(unreadable)?;
+        if fields[1..].iter().any(|number| number.parse::<i64>().is_err()) {
+            return Err(unreadable());
+        }
         // `t,0,1,000` would pass for a line of group t.
         if *has_groups.get_or_insert(named.is_some()) != named.is_some() {
             return Err(wrong("has another number of fields than the lines before"));
@@ -36,6 +38,7 @@ pub fn parse(text: &str, group: &str) -> Result<Positions, Failure> {
         if named.is_some_and(|named| named != group) {
             continue;
         }
+        let (tp, offset) = position(fields).ok_or_else(unreadable)?;
         if let Some(before) = positions.insert(tp.clone(), offset).filter(|before| *before != offset) {
             return Err(wrong(&format!("names {tp} again, which an earlier line puts at {before}")));
         }
@@ -86,7 +89,7 @@ mod tests {
         ] {
             assert_eq!(check(text, "g"), "t-3@7 ", "{text}");
         }
-        assert_eq!(check("other,t,3,7", "g"), "");
+        assert_eq!(check("other,t,3,-1", "g"), "");
         assert_eq!(check("\"a,\"\"b\"\"\",t,3,7\na,t,3,9", "a,\"b\""), "t-3@7 ");
     }
 

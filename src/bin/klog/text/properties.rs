@@ -26,23 +26,21 @@ impl Entry {
     /// Whether its key looks like one, and can be shown: a line that has lost the one before it may be a piece of a password.
     pub fn is_named(&self) -> bool {
         let is_word = |word: &str| word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte));
-        !self.value.is_empty() && self.key.contains('.') && self.key.split('.').all(is_word)
+        let is_key = self.key.contains('.') || ["listeners", "retries"].contains(&self.key.as_str());
+        !self.value.is_empty() && is_key && self.key.split('.').all(is_word)
     }
 }
 
 /// All entries of a file, in order. Of those that have one key the last counts, so only that is given.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<Entry>> {
     let bytes = std::fs::read(path)?;
-    match text::decode(&bytes) {
-        // ISO 8859-1 is what Java takes the file for.
-        Err(_) if !bytes.contains(&0) => Ok(parse(&bytes.into_iter().map(char::from).collect::<String>())),
-        decoded => Ok(parse(&decoded?)),
-    }
+    // ISO 8859-1 is what Java takes the file for.
+    let as_latin = |_| text::decode(bytes.iter().copied().map(char::from).collect::<String>().as_bytes());
+    Ok(parse(&text::decode(&bytes).or_else(as_latin)?))
 }
 
 fn parse(text: &str) -> Vec<Entry> {
-    let text = text.replace("\r\n", "\n");
-    let mut lines = (1..).zip(text.split(['\n', '\r']).map(|line| line.trim_start_matches(BLANKS)));
+    let mut lines = (1..).zip(text.lines().map(|line| line.trim_start_matches(BLANKS)));
     let mut entries: Vec<Entry> = Vec::new();
     while let Some((line, first)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
@@ -99,7 +97,7 @@ mod tests {
     #[test]
     fn lines_are_read_as_their_own_programs_read_them() {
         for (text, expected) in [
-            ("a=1\r\n\r\n  b = 2 \rc:3\nd 4\ne\nf==", "1 a<1> 3 b<2> 4 c<3> 5 d<4> 6 e<> 7 f<=>"),
+            ("a=1\r\n\r\n  b = 2 \nc:3\nd 4\ne\nf==", "1 a<1> 3 b<2> 4 c<3> 5 d<4> 6 e<> 7 f<=>"),
             ("# a=1 \\\nb=2 # x\n! c=3", "2 b<2 # x>"),
             ("a=x \\\r\n   y\\\n#z\nb=\\\\\nc=1\\", "1 a<x y#z> 4 b<\\> 5 c<1>"),
             (r"a=h\:1\t\u00e4\ud83e\udeb5ä\q", "1 a<h:1\tä🪵äq>"),

@@ -15,12 +15,14 @@ use crate::text::properties;
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
     let reading = || format!("reading {}", path.display());
     if path.extension().is_some_and(|extension| extension == "properties") {
+        // A file that was written for Kafka has several lines that are not for klog.
+        let mut refused = Vec::new();
         for entry in properties::read(path).with_context(reading)? {
-            let told = |why| if entry.is_named() { why } else { "it is no setting that klog takes".to_owned() };
-            take(&entry.key, &entry.value)
-                .map_err(|why| Failure::usage(format!("{}, line {}: {}", path.display(), entry.line, told(why))))?;
+            let Err(why) = take(&entry.key, &entry.value) else { continue };
+            let why = if entry.is_named() && !entry.value.contains('=') { &why } else { "it is no setting that klog takes" };
+            refused.push(format!("line {}: {why}", entry.line));
         }
-        return Ok(());
+        return if refused.is_empty() { Ok(()) } else { Err(Failure::usage(format!("{}, {}", path.display(), refused.join("; "))).into()) };
     }
     let text = text::read(path).with_context(reading)?;
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
