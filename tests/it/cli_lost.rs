@@ -166,7 +166,7 @@ fn a_copy_whose_target_is_made_again_fails() {
         node(&["topic", "create", "c"]);
     });
     let (code, said) = through(&watched, "topic copy t c", b"");
-    assert!(code == Some(1) && said.contains("'c' was deleted and made again"), "{said}");
+    assert!(code == Some(1) && said.contains("'c' was deleted meanwhile"), "{said}");
 }
 
 #[test]

@@ -170,9 +170,75 @@ fn a_target_that_is_made_again_gets_everything() {
     ok(&to, &["produce", "t"], b"a\nb\n");
     let _mirror = Follower::start(from.address(), &to);
     ends_with("a\nb\n1\n2\n");
+    // What comes now must not get there before the others.
     remake();
     ok(&from, &["produce", "t"], b"3\n");
     ends_with("1\n2\n3\n");
+    check(&to, &["consume", "t", "-e"], "1\n2\n3\n");
+}
+
+#[test]
+fn a_target_that_is_deleted_gets_everything_whether_records_are_under_way_or_not() {
+    let (from, to) = (Node::start(), Watched::start());
+    for topic in ["busy", "idle"] {
+        ok(&from, &["produce", topic], b"1\n");
+    }
+    let mut mirror = Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &to.address, "--follow"]));
+    ["busy", "idle"].into_iter().for_each(|topic| until_it_has(&to.node, topic, "1\n"));
+    to.before(ApiKey::Produce, |_, node| node(&["topic", "delete", "busy", "idle", "-y"]));
+    ok(&from, &["produce", "busy"], b"2\n");
+    mirror.says("in the target, and mirrored anew");
+    until_it_has(&to.node, "busy", "1\n2\n");
+    until_it_has(&to.node, "idle", "1\n");
+}
+
+#[test]
+fn a_target_that_has_lost_records_gets_them_again() {
+    let (from, to) = (Node::start(), Place::new());
+    to.cluster("up -d -n 3 --port auto").good();
+    to.words("topic create t --assign 2:3 -c unclean.leader.election.enable=true").good();
+    ok(&from, &["produce", "t"], b"1\n");
+    let brokers = to.status()["brokers"].as_str().unwrap().to_owned();
+    let mut mirror =
+        Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &brokers, "--follow", "--name", "m"]));
+    let has = |expected: &str| until(expected, LONG, || (to.words("consume t -e").stdout == expected).then_some(()));
+    has("1\n");
+    to.cluster("stop 3").good();
+    ok(&from, &["produce", "t"], b"2\n");
+    has("1\n2\n");
+    // Once a position is noted, the mirror has heard that its record is stored.
+    until("it is noted", LONG, || (klog(&from, &["group", "export", "m"], b"").stdout == b"t,0,2\n").then_some(()));
+    to.cluster("kill 2").good();
+    to.cluster("start 3").good();
+    ok(&from, &["produce", "t"], b"3\n");
+    mirror.says("t-0 went up to offset 2 in the target, and has lost records since");
+    assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
+    to.klog(&["mirror", from.address(), &brokers, "--name", "m"]).good();
+    has("1\n3\n1\n2\n3\n");
+}
+
+#[test]
+fn what_the_target_refuses_leaves_the_rest_to_be_done() {
+    let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let (from, to) = (Node::start(), Node::start_with(&settings));
+    let fails = |words: &[&str], code, said: &str| {
+        let output = klog(&to, words, b"");
+        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
+    };
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    for group in ["a", "b"] {
+        check(&from, &["consume", "t", "-g", group, "-c", "1"], "1\n");
+    }
+    let mirror = ["mirror", from.address(), to.address(), "--groups", "a|b"];
+    // Groups would be put at the end.
+    fails(&[&mirror[..], &["-X", "acks=0"]].concat(), 2, "without acks");
+    ok(&to, &["acl", "add", "all", "--user", "*", "--group", "a", "--deny"], b"");
+    fails(&mirror, 1, "1 group in");
+    check(&to, &["group", "export", "b"], "t,0,1\n");
+    // A target that is left behind would refuse the same command later.
+    ok(&to, &["acl", "add", "all", "--user", "*", "--txn-id", "x", "--deny"], b"");
+    fails(&["topic", "copy", "t", "c", "--txn", "x"], 1, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
+    check(&to, &["topic", "list", "--names", "--no-headers"], "t\n");
 }
 
 #[test]

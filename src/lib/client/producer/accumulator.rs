@@ -33,6 +33,8 @@ pub(super) struct OpenBatch {
 pub(super) struct PartitionQueue {
     pub(super) tp: TopicPartition,
     state: Mutex<QueueState>,
+    /// See [`TopicWriter::pin`](super::TopicWriter::pin).
+    pub(super) pinned: Mutex<Option<TopicId>>,
 }
 
 #[derive(Debug, Default)]
@@ -392,7 +394,7 @@ impl Accumulator {
 
 impl PartitionQueue {
     pub(super) fn new(tp: TopicPartition) -> Arc<PartitionQueue> {
-        Arc::new(PartitionQueue { tp, state: Mutex::default() })
+        Arc::new(PartitionQueue { tp, state: Mutex::default(), pinned: Mutex::default() })
     }
 
     /// The next batch. `open_at` tells when a batch that was opened then may leave; `now` past it, or `forced`, it does.

@@ -13,8 +13,8 @@ use std::time::Instant;
 
 use super::accumulator::PartitionQueue;
 use super::batch::{Batch, Identity};
-use crate::client::ClientError;
-use crate::types::{BrokerId, Sequence};
+use crate::client::{ClientError, lock};
+use crate::types::{BrokerId, Sequence, TopicId};
 
 /// See the file's head.
 #[derive(Debug)]
@@ -46,8 +46,8 @@ pub(super) struct Lane {
     pub(super) not_before: Option<Instant>,
     /// Since when the topic or partition is not in the metadata.
     pub(super) missing_since: Option<Instant>,
-    /// Why nothing leaves any more, for a producer that leaves no gaps.
-    pub(super) stopped_by: Option<ClientError>,
+    /// Why nothing leaves any more, for a producer that leaves no gaps, and the topic that was pinned then.
+    stopped_by: Option<(ClientError, Option<TopicId>)>,
 }
 
 impl Lane {
@@ -71,6 +71,23 @@ impl Lane {
             missing_since: None,
             stopped_by: None,
         }
+    }
+
+    /// Which topic of the name its records are for, where that was said.
+    pub(super) fn pinned(&self) -> Option<TopicId> {
+        *lock(&self.queue.pinned)
+    }
+
+    /// Nothing is to leave any more. The first reason stays.
+    pub(super) fn stop(&mut self, error: &ClientError) {
+        if self.stopped_by().is_none() {
+            self.stopped_by = Some((error.again(), self.pinned()));
+        }
+    }
+
+    /// Why nothing leaves any more: the gap is in one topic, not in the next of its name.
+    pub(super) fn stopped_by(&self) -> Option<&ClientError> {
+        self.stopped_by.as_ref().filter(|(_, then)| *then == self.pinned()).map(|(error, _)| error)
     }
 
     /// The sequence of a batch of that many records that leaves for the first time.

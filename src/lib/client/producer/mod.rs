@@ -23,7 +23,7 @@ pub use partitioner::Partitioner;
 
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, GroupMetadata, lock};
-use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
+use crate::types::{Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
 use partitioner::Chooser;
@@ -311,6 +311,13 @@ impl TopicWriter {
         self.nudge();
         let stored = outcome.await.map_err(|_| self.why_closed())??;
         Ok((partition, stored))
+    }
+
+    /// The partitions that the topic has now take records only while it has this id: one that is made again under its name gets none, and
+    /// they fail. Brokers that take records by name (before Kafka 4.1) store them until the client has heard of the new one. With another
+    /// id than before, partitions that [`Producer::gapless`] has stopped go on; nothing of the topic may be under way then.
+    pub fn pin(&mut self, id: Option<TopicId>) {
+        self.queues.iter().for_each(|queue| *lock(&queue.pinned) = id);
     }
 
     /// Batches that this writer begins from now on are packed so, unless `compression.type` names a codec: for who passes records on.

@@ -303,7 +303,7 @@ impl Sender {
     /// told of first goes into `joining`.
     fn admit(&mut self, tp: &TopicPartition, joining: &mut BTreeSet<TopicPartition>) -> bool {
         let Some(lane) = self.lanes.get(tp) else { return true };
-        let admission = match (&lane.stopped_by, &self.transactions) {
+        let admission = match (lane.stopped_by(), &self.transactions) {
             (Some(error), _) => Admission::Refused(error.again()),
             (None, Some(transactions)) => transactions.admit(tp),
             (None, None) => Admission::Given,
@@ -409,7 +409,7 @@ impl Sender {
         let mut all_ids = true;
         for (slot, (tp, batch)) in (0..).zip(&batches) {
             let topic = topics.entry(&tp.topic).or_insert_with(|| {
-                let topic_id = cluster.topic_id(&tp.topic).unwrap_or(Uuid::ZERO);
+                let topic_id = self.lanes.get(tp).and_then(Lane::pinned).or_else(|| cluster.topic_id(&tp.topic)).unwrap_or(Uuid::ZERO);
                 RequestTopicData { name: tp.topic.as_str().to_owned(), topic_id, partition_data: Vec::new() }
             });
             all_ids &= topic.topic_id != Uuid::ZERO;
@@ -472,6 +472,12 @@ impl Sender {
         let partition = topic.and_then(|topic| topic.partition(tp.partition));
         let leader = partition.and_then(|partition| partition.leader).filter(|leader| cluster.brokers.contains_key(leader));
         let lane = self.lanes.get_mut(tp)?;
+        if cluster.is_remade(&tp.topic, lane.pinned()) {
+            if !lane.is_in_flight() {
+                self.fail_lane(tp, None, &ClientError::UnknownTopic { topic: tp.topic.clone() });
+            }
+            return None;
+        }
         if partition.is_some() {
             lane.missing_since = None;
             return leader;
@@ -593,7 +599,7 @@ impl Sender {
     /// A record was not stored: the transaction that it is part of can no longer be committed, and its partition may be to take no more.
     pub(super) fn doom(&mut self, tp: &TopicPartition, error: &ClientError) {
         if let (AfterFailure::Stop, Some(lane)) = (self.after_failure, self.lanes.get_mut(tp)) {
-            lane.stopped_by.get_or_insert_with(|| error.again());
+            lane.stop(error);
         }
         if let Some(transactions) = &self.transactions {
             transactions.fail(error);

@@ -30,6 +30,8 @@ impl Mirror {
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
+        // Who follows mirrors it anew, and moves groups then.
+        unknown.retain(|_, error| !(self.follows && is_gone(error)));
         let read = self.from.wait(together(wanted.keys().map(async |group| {
             let mut committed = theirs.group_offsets(group, Some(&tps)).await?;
             self.back_to_cuts(&mut committed, settled).await.map(|unsure| (committed, unsure))
@@ -38,7 +40,7 @@ impl Mirror {
         for ((group, kind), read) in wanted.iter().zip(read) {
             match read {
                 _ if *kind == GroupKind::Share => self.miss(Missing::Group(group.clone()), share_group(group)),
-                Err(error) => whole = Err(error.into()),
+                Err(error) => whole = self.refuse(Missing::Group(group.clone()), error.into()).and(whole),
                 Ok((committed, unsure)) => {
                     if let Some(error) = unsure {
                         whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
@@ -52,8 +54,9 @@ impl Mirror {
         }
         let moved = RefCell::new(moved);
         self.to.wait(try_together(groups.into_iter().map(async |(group, committed)| {
-            if self.move_group(group, committed, settled, &ends).await? {
-                moved.borrow_mut().insert(group.clone());
+            match self.move_group(group, committed, settled, &ends).await {
+                Ok(is_moved) => moved.borrow_mut().extend(is_moved.then(|| group.clone())),
+                Err(error) => self.refuse(Missing::Group(group.clone()), error)?,
             }
             anyhow::Ok(())
         })))?;

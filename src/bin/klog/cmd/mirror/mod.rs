@@ -15,14 +15,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together};
+use klog::client::{
+    Acks, ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together,
+};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::flags::{number, patterns, text, texts};
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{Pumped, Relay, Route, open_source, target_remade};
+use super::relay::{Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, open_source, target_lost};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{Report, count_of, size_of};
@@ -38,6 +40,8 @@ const METADATA_BYTES_MAX: usize = 4000;
 const NOTES_KEPT_FOR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// What the names of the groups begin with that hold positions of mirrors, unless they are named otherwise.
 const GROUP: &str = "klog-mirror";
+/// What to do where the target lacks what it had got.
+const FROM_ITS_START: &str = "the same command mirrors it from its start";
 
 /// Which topics of the source are wanted, as it is now.
 type Later<'a> = &'a dyn Fn(&Cluster) -> Vec<TopicInfo>;
@@ -52,6 +56,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let place = |flag| session::config_of_side(matches, talk, text(matches, flag).unwrap_or_default(), &flag.to_uppercase());
     let from = open_source(place("from")?).context("the source")?;
     let to = Session::open_parallel(place("to")?).context("the target")?;
+    if to.client.config().producer.acks == Acks::None {
+        let failure = Failure::usage("without acks the target does not say where records are, nor whether it has them");
+        return Err(failure.hint("-X acks=all").into());
+    }
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
     if source.id.is_some() && source.id == target.id {
         return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one").into());
@@ -174,12 +182,12 @@ impl Mirror {
         report.finish()
     }
 
-    /// One topic is not mirrored, or not as it should be. Fails where it is not about this topic.
-    fn refuse(&self, topic: &TopicName, error: anyhow::Error) -> anyhow::Result<()> {
+    /// One topic or group is not mirrored, or not as it should be. Fails where it is not about this one.
+    fn refuse(&self, what: Missing, error: anyhow::Error) -> anyhow::Result<()> {
         if error.downcast_ref().is_some_and(ClientError::is_retriable) {
             return Err(error);
         }
-        self.miss(Missing::Topic(topic.clone()), exit::explain(&error));
+        self.miss(what, exit::explain(&error));
         Ok(())
     }
 
@@ -199,7 +207,7 @@ impl Mirror {
             self.talk.note(format!("deleted in the source: {topic}"));
             return Ok(());
         }
-        self.refuse(topic, deleted(topic).into())
+        self.refuse(Missing::Topic(topic.clone()), deleted(topic).into())
     }
 
     /// Where to go on in these topics, but for the partitions that are read already.
@@ -317,7 +325,8 @@ impl Mirror {
         let follow = later.is_some();
         let Begin { positions, noted, as_of, total } = self.begin(topics, &BTreeSet::new(), follow)?;
         let mut stop = Stop::install(self.talk)?;
-        let mut relay = Relay::new(&self.from, &self.to, &routes(topics), None, self.talk)?;
+        let mut relay = Relay::new(&self.from, &self.to, None, self.talk)?;
+        relay.lead(&routes(topics))?;
         relay.read(&positions, &noted, &as_of)?;
         let began = Instant::now();
         let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(total)?), Unit::Records);
@@ -327,7 +336,10 @@ impl Mirror {
             let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
             let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
             // Or each try to get past the failure would store again what came since the last commit.
-            let pumped = pumped.inspect_err(|_| drop(self.commit(&relay.salvage())))?;
+            let pumped = pumped.map_err(|error| match (self.commit(&relay.salvage()), exit::explain(&error)) {
+                (Ok(_), failure) if [TARGET_CUT, TARGET_LOST].contains(&failure.code) => failure.hint(FROM_ITS_START).into(),
+                _ => error,
+            })?;
             let checked = self.checkpoint(&mut relay, &mut settled, &mut moved, later.filter(|_| pumped == Pumped::Time));
             match checked {
                 // Records go on for as long as they can, and the next checkpoint makes up for this one.
@@ -361,20 +373,21 @@ impl Mirror {
         later: Option<Later<'_>>,
     ) -> anyhow::Result<()> {
         const DELETED: &str = "deleted in the source";
-        const REMADE: &str = "made again in the target, and mirrored anew";
-        let remade = |topic: &TopicName| target_remade(topic).hint("the same command mirrors it from its start");
+        const LOST: &str = "deleted or made again in the target, and mirrored anew";
+        let lost = |topic: &TopicName| target_lost(topic).hint(FROM_ITS_START);
         relay.forget_left();
+        relay.look_at_targets();
         let gone = relay.take_gone();
         let before = relay.partitions();
         self.leave(relay, settled, &gone, DELETED, deleted)?;
-        self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
+        self.leave(relay, settled, &relay.with_lost_target(), LOST, lost)?;
         self.leave(relay, settled, &self.commit(settled)?, DELETED, deleted)?;
         let groups = self.move_groups(settled, moved);
         // These wait for the next time: another broker may still show what was deleted a moment ago.
         let left: BTreeSet<TopicName> = (&before - &relay.partitions()).into_iter().map(|tp| tp.topic).collect();
         let taken_in = later.map_or(Ok(()), |later| self.take_in(relay, later, &left));
         // That may have made the target of a topic that has grown: nothing is to get there before its first records.
-        self.leave(relay, settled, &relay.with_remade_target(), REMADE, remade)?;
+        self.leave(relay, settled, &relay.with_lost_target(), LOST, lost)?;
         taken_in.and(groups)
     }
 

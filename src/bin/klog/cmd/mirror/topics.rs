@@ -7,9 +7,10 @@ use klog::client::{
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 
-use super::{Mirror, Settings, is_gone};
+use super::{Mirror, Missing, Settings, is_gone};
 use crate::cmd::relay::trail::Trail;
 use crate::cmd::topic::copy::{like, own_settings};
+use crate::exit::Failure;
 
 /// How many topics are looked at each time for settings that were changed: each is asked for alone.
 const SETTINGS_AT_ONCE: usize = 20;
@@ -34,7 +35,7 @@ impl Mirror {
         })?;
         // A topic that we may not see looks like one that is gone, but cannot be made: what is noted of it stays true.
         let topics =
-            self.for_all(Side::Target, topics, async |topic, new| if is_new(topic) { Ok(self.create(new, true).await?) } else { Ok(()) })?;
+            self.for_all(Side::Target, topics, async |topic, new| if is_new(topic) { self.can_make(new).await } else { Ok(()) })?;
         // What earlier runs noted was true of a topic that the target does not have any more. It goes first: a run that ends between
         // both would leave the next one with a topic that lacks those records for good.
         let topics = self.for_all(Side::Source, topics, async |topic, _| {
@@ -63,9 +64,21 @@ impl Mirror {
         let each = topics.into_iter().map(async |(topic, mut new)| match step(&topic, &mut new).await {
             Ok(()) => Ok(Some((topic, new))),
             Err(error) if side == Side::Source && error.downcast_ref().is_some_and(is_gone) => self.lose(&topic.name).map(|()| None),
-            Err(error) => self.refuse(&topic.name, error.context(format!("topic '{}' in the {name}", topic.name))).map(|()| None),
+            Err(error) => self
+                .refuse(Missing::Topic(topic.name.clone()), error.context(format!("topic '{}' in the {name}", topic.name)))
+                .map(|()| None),
         });
         Ok(session.wait(try_together(each))?.into_iter().flatten().collect())
+    }
+
+    async fn can_make(&self, new: &NewTopic) -> anyhow::Result<()> {
+        match self.create(new, true).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                let failure = Failure::failed("topic_hidden", "it is there, and was not listed");
+                Err(failure.hint("it was made just now, or this user may not describe it (klog acl list)").into())
+            }
+            checked => Ok(checked?),
+        }
     }
 
     async fn create(&self, new: &NewTopic, validate_only: bool) -> Result<(), ClientError> {
@@ -149,7 +162,7 @@ impl Mirror {
                 Err(error) => {
                     // It is tried again: somebody may give us the right to it.
                     looked_at.push_back((topic.clone(), before));
-                    self.refuse(&topic, anyhow::Error::from(error).context(format!("settings of topic '{topic}'")))?;
+                    self.refuse(Missing::Topic(topic.clone()), anyhow::Error::from(error).context(format!("settings of topic '{topic}'")))?;
                 }
             }
         }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{
     ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
-    OffsetReset, Position, Producer, TopicWriter,
+    OffsetReset, Position, Producer, TopicWriter, Topics,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
@@ -31,6 +31,10 @@ const POLL: Duration = Duration::from_millis(200);
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
 /// What stands between a [`target_note`] and the id of the source, where brokers have ids.
 pub const SOURCE_NOTE: &str = " from ";
+/// The code of a failure for a target that was deleted.
+pub const TARGET_LOST: &str = "topic_remade";
+/// The code of a failure for a target that has lost some of its records.
+pub const TARGET_CUT: &str = "target_cut";
 
 /// Where a topic's records go.
 #[derive(Clone, Debug)]
@@ -58,7 +62,10 @@ struct Ledger {
     sources: BTreeMap<TopicPartition, TopicPartition>,
     trails: BTreeMap<TopicPartition, Trail>,
     stored: u64,
-    failure: Option<Failure>,
+    /// The first of each target that has one.
+    failures: BTreeMap<TopicName, Failure>,
+    /// Sources whose target has lost records that it had stored.
+    cut: BTreeSet<TopicPartition>,
 }
 
 /// See the file's head.
@@ -68,8 +75,8 @@ pub struct Relay<'a> {
     consumer: Consumer,
     producer: Producer,
     writers: BTreeMap<TopicName, (TopicWriter, Route)>,
-    /// Which topic the target of each source was when that was taken in, where brokers say it.
-    targets: BTreeMap<TopicName, Option<TopicId>>,
+    /// The target of each source, and which topic of that name it was when the source was taken in, where brokers say it.
+    targets: BTreeMap<TopicName, (TopicName, Option<TopicId>)>,
     ledger: Arc<Mutex<Ledger>>,
     /// What is read, and where that ends, where it does.
     ends: BTreeMap<TopicPartition, Option<Offset>>,
@@ -91,13 +98,7 @@ pub struct Relay<'a> {
 impl<'a> Relay<'a> {
     /// Makes both sides ready. With `txn`, a transactional id, records go over in transactions that also hold the positions, as those of the
     /// group of that name, so that each record comes once however often a run ends early; both sides are one cluster then.
-    pub fn new(
-        from: &'a Session,
-        to: &'a Session,
-        routes: &BTreeMap<TopicName, Route>,
-        txn: Option<&str>,
-        talk: Talk,
-    ) -> anyhow::Result<Relay<'a>> {
+    pub fn new(from: &'a Session, to: &'a Session, txn: Option<&str>, talk: Talk) -> anyhow::Result<Relay<'a>> {
         let ledger = Arc::new(Mutex::new(Ledger::default()));
         let shared = Arc::clone(&ledger);
         let take = move |deliveries: &Deliveries| lock(&shared).take(deliveries);
@@ -109,7 +110,7 @@ impl<'a> Relay<'a> {
         if txn.is_some() {
             to.wait(producer.begin())?;
         }
-        let mut relay = Relay {
+        Ok(Relay {
             from,
             to,
             consumer,
@@ -126,19 +127,19 @@ impl<'a> Relay<'a> {
             committed_at: Instant::now(),
             retention: Retention::default(),
             talk,
-        };
-        relay.lead(routes)?;
-        Ok(relay)
+        })
     }
 
-    /// Takes more topics in.
+    /// Takes topics in.
     pub fn lead(&mut self, routes: &BTreeMap<TopicName, Route>) -> anyhow::Result<()> {
         for (topic, route) in routes {
-            self.writers.insert(topic.clone(), (self.to.wait(self.producer.topic(&route.to))?, route.clone()));
+            let mut writer = self.to.wait(self.producer.topic(&route.to))?;
             // One that has grown is read already, and its positions are true of the target that it had.
             if self.ends.keys().all(|tp| tp.topic != *topic) {
-                self.targets.insert(topic.clone(), self.to.client.cluster().topic_id(&route.to));
+                self.targets.insert(topic.clone(), (route.to.clone(), self.to.client.cluster().topic_id(&route.to)));
             }
+            writer.pin(self.target(topic));
+            self.writers.insert(topic.clone(), (writer, route.clone()));
         }
         self.retention.learn(self.to, routes);
         Ok(())
@@ -280,7 +281,10 @@ impl<'a> Relay<'a> {
         if let Some(oldest) = oldest {
             self.retention.check(self.talk, (self.from, &tp.topic), (self.to, &route.to), oldest);
         }
-        if let ControlFlow::Break(outcome) = flow { Ok(outcome?) } else { Ok(()) }
+        if let ControlFlow::Break(Err(failure)) = flow {
+            lock(&self.ledger).failures.entry(route.to.clone()).or_insert(failure);
+        }
+        self.check().map_err(Into::into)
     }
 
     /// What is read.
@@ -293,22 +297,33 @@ impl<'a> Relay<'a> {
         std::mem::take(&mut self.gone)
     }
 
-    /// Topics that are read, and whose target was deleted and made again: it lacks what the one before has got.
-    pub fn with_remade_target(&self) -> BTreeSet<TopicName> {
-        let is_remade = |topic: &&TopicName| {
-            self.writers.get(*topic).is_some_and(|(_, route)| self.to.client.cluster().is_remade(&route.to, self.target(topic)))
-        };
-        self.ends.keys().map(|tp| &tp.topic).collect::<BTreeSet<_>>().into_iter().filter(is_remade).cloned().collect()
+    /// Asks whether the targets are still there: nothing else would tell it of one that gets no records. Where no broker says it soon, what
+    /// is known stays.
+    pub fn look_at_targets(&self) {
+        let names: Vec<TopicName> = self.targets.values().map(|(name, _)| name.clone()).collect();
+        drop(self.to.wait(async { tokio::time::timeout(place::ASIDE_MAX, self.to.client.metadata(Topics::Named(&names))).await }));
+    }
+
+    /// Topics that are read, and whose target is known to be deleted: one that is made again lacks what the one before has got.
+    pub fn with_lost_target(&self) -> BTreeSet<TopicName> {
+        let read: BTreeSet<&TopicName> = self.ends.keys().map(|tp| &tp.topic).collect();
+        // One that is missing may be one of which a broker has not heard yet. Who follows loses nothing by looking again later.
+        let is_there = |source| self.targets.get(source).is_some_and(|(name, _)| self.to.client.cluster().topics.contains_key(name));
+        read.into_iter().filter(|source| self.has_lost_target(source) && (self.follows || is_there(*source))).cloned().collect()
+    }
+
+    fn has_lost_target(&self, source: &TopicName) -> bool {
+        self.targets.get(source).is_some_and(|(name, id)| id.is_some() && self.to.client.cluster().topic_id(name) != *id)
     }
 
     fn target(&self, source: &TopicName) -> Option<TopicId> {
-        self.targets.get(source).copied().flatten()
+        self.targets.get(source).and_then(|(_, id)| *id)
     }
 
     /// Reads these topics no more. Until [`Relay::forget_left`] what was read ahead of them is still stored, but in no target that
     /// lacks what came before.
     pub fn leave(&mut self, topics: &BTreeSet<TopicName>) {
-        for topic in self.with_remade_target().intersection(topics) {
+        for topic in self.with_lost_target().intersection(topics) {
             self.write_no_more(topic);
         }
         let is_left = |tp: &TopicPartition| topics.contains(&tp.topic);
@@ -321,12 +336,15 @@ impl<'a> Relay<'a> {
     pub fn forget_left(&mut self) {
         let left = &self.consumer.assignment() - &self.partitions();
         self.consumer.unassign(&left);
+        let mut ledger = lock(&self.ledger);
         for tp in &left {
             self.writers.remove(&tp.topic);
-            self.targets.remove(&tp.topic);
+            if let Some((target, _)) = self.targets.remove(&tp.topic) {
+                ledger.failures.remove(&target);
+            }
             self.retention.forget(&tp.topic);
         }
-        let mut ledger = lock(&self.ledger);
+        ledger.cut.retain(|source| !left.contains(source));
         ledger.sources.retain(|_, source| !left.contains(source));
         ledger.trails.retain(|source, _| !left.contains(source));
     }
@@ -341,8 +359,15 @@ impl<'a> Relay<'a> {
         lock(&self.ledger).stored
     }
 
+    /// Fails where a record was not stored. Who follows goes on where the target is gone: all of its records will come again.
     fn check(&self) -> Result<(), Failure> {
-        lock(&self.ledger).failure.take().map_or(Ok(()), Err)
+        let mut ledger = lock(&self.ledger);
+        let is_lost = |target: &TopicName| self.targets.iter().any(|(source, (name, _))| name == target && self.has_lost_target(source));
+        match ledger.failures.extract_if(.., |target, _| !(self.follows && is_lost(target))).next() {
+            Some((target, _)) if is_lost(&target) => Err(target_lost(&target)),
+            Some((_, failure)) => Err(failure),
+            None => Ok(()),
+        }
     }
 
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition
@@ -351,7 +376,8 @@ impl<'a> Relay<'a> {
         self.to.wait(self.producer.flush())?;
         self.check()?;
         let ledger = lock(&self.ledger);
-        let settled = self.ends.iter().filter_map(|(tp, end)| {
+        let has_failed = |source| self.targets.get(source).is_some_and(|(target, _)| ledger.failures.contains_key(target));
+        let settled = self.ends.iter().filter(|(tp, _)| !has_failed(&tp.topic)).filter_map(|(tp, end)| {
             let position = self.consumer.position(tp)?;
             // A fetch may reach beyond the end.
             let at = end.map_or(position, |end| position.min(end));
@@ -380,14 +406,14 @@ impl<'a> Relay<'a> {
         Ok(settled)
     }
 
-    /// After a failure: waits for what is under way, and gives how far partitions are stored, as [`Relay::settle`] does. Nothing without
-    /// idempotence, for then records behind a refused one may be stored.
+    /// After a failure: waits for what is under way, and gives how far partitions are stored, as [`Relay::settle`] does; not without
+    /// idempotence, for then records behind a refused one may be stored. Those whose target has lost records are at their start.
     pub fn salvage(&mut self) -> BTreeMap<TopicPartition, (Offset, Trail)> {
-        if !self.to.client.config().producer.idempotence || self.to.wait(self.producer.flush()).is_err() {
-            return BTreeMap::new();
-        }
+        let is_gapless = self.to.client.config().producer.idempotence && self.to.wait(self.producer.flush()).is_ok();
         let ledger = lock(&self.ledger);
-        self.ends.keys().filter_map(|tp| Some((tp.clone(), self.settled(&ledger, tp, ledger.trails.get(tp)?.source_end()?)))).collect()
+        let came_to = |tp: &TopicPartition| Some((tp.clone(), self.settled(&ledger, tp, ledger.trails.get(tp)?.source_end()?)));
+        let anew = ledger.cut.iter().map(|tp| (tp.clone(), (Offset::ZERO, Trail::default())));
+        self.ends.keys().filter(|_| is_gapless).filter_map(came_to).chain(anew).collect()
     }
 
     /// A position and the way there. That names both sides: what is committed goes by name, and that may be another topic's by then.
@@ -425,8 +451,8 @@ pub fn target_note(topic: &TopicName, id: Option<TopicId>) -> String {
 }
 
 /// What a run fails with that has lost its target.
-pub fn target_remade(topic: &TopicName) -> Failure {
-    Failure::failed("topic_remade", format!("the target '{topic}' was deleted and made again meanwhile: it lacks what came before"))
+pub fn target_lost(topic: &TopicName) -> Failure {
+    Failure::failed(TARGET_LOST, format!("the target '{topic}' was deleted meanwhile: one that is made again lacks what came before"))
 }
 
 /// What a run in transactions fails with that would have to read again what is copied.
@@ -456,25 +482,33 @@ fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &C
 
 impl Ledger {
     fn take(&mut self, deliveries: &Deliveries) {
-        let error = match deliveries.outcome() {
-            Ok(_) => {
-                self.stored += deliveries.records_count();
-                if let Some(source) = self.sources.get(deliveries.tp()) {
-                    let trail = self.trails.entry(source.clone()).or_default();
-                    for (tag, target) in deliveries.offsets() {
-                        // The tag is the source's offset.
-                        let source = i64::try_from(tag).ok().and_then(Offset::new).unwrap_or_default();
-                        trail.note(source, target);
-                    }
-                }
-                return;
-            }
-            Err(error) => error,
+        let failed = match deliveries.outcome() {
+            Ok(_) => self.take_stored(deliveries).err(),
+            Err(error) => Some(failure(deliveries, deliveries.tags().next().unwrap_or_default(), error)),
         };
-        if self.failure.is_none() {
-            let first = deliveries.tags().next().unwrap_or_default();
-            self.failure = Some(failure(deliveries, first, error));
+        if let Some(failure) = failed {
+            self.failures.entry(deliveries.tp().topic.clone()).or_insert(failure);
         }
+    }
+
+    /// Fails where they have got the offsets of earlier ones, as after an unclean election. Soon nothing else will show that those are lost.
+    fn take_stored(&mut self, deliveries: &Deliveries) -> Result<(), Failure> {
+        self.stored += deliveries.records_count();
+        let Some(tp) = self.sources.get(deliveries.tp()) else { return Ok(()) };
+        let trail = self.trails.entry(tp.clone()).or_default();
+        for (tag, target) in deliveries.offsets() {
+            // The tag is the source's offset.
+            let source = i64::try_from(tag).ok().and_then(Offset::new).unwrap_or_default();
+            // A batch that was sent again may be answered after those behind it.
+            if target < trail.end_min() && trail.source_end() <= Some(source) {
+                self.cut.insert(tp.clone());
+                let message =
+                    format!("{} went up to offset {} in the target, and has lost records since", deliveries.tp(), trail.end_min());
+                return Err(Failure::failed(TARGET_CUT, message));
+            }
+            trail.note(source, target);
+        }
+        Ok(())
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, open_source, source_cut, target_note, target_remade};
+use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, open_source, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
@@ -48,6 +48,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
     // A signal must not come between making the target and noting whose it is: no later run would go on.
     let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
+    // Nor must a transactional id that is refused.
+    let early_relay = early_stop.as_ref().map(|_| Relay::new(&session, &session, txn, talk)).transpose()?;
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
@@ -92,7 +94,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
-    let mut relay = Relay::new(&session, &session, &routes, txn, talk)?;
+    let mut relay = early_relay.map_or_else(|| Relay::new(&session, &session, txn, talk), Ok)?;
+    relay.lead(&routes)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
     let isolation: Isolation = session.client.config().consumer.isolation;
@@ -132,8 +135,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     };
     progress.clear();
-    if !relay.with_remade_target().is_empty() {
-        return Err(target_remade(&to).into());
+    relay.look_at_targets();
+    if !relay.with_lost_target().is_empty() {
+        return Err(target_lost(&to).into());
     }
     let cut = (pumped != Pumped::Done).then(|| {
         let failure = Failure::interrupted(format!("a signal came before the end of {from}: not everything was copied"));
