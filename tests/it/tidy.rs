@@ -25,6 +25,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 ];
 /// What the binary may name as `klog::Y`.
 const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect"];
+/// The modules of the binary; each may name those before it.
+const BINARY_ORDER: &[&str] =
+    &["advice", "exit", "text", "flags", "output", "signals", "report", "profiles", "client_file", "session", "cmd", "cli", "main"];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
 /// Modules in which futures may be awaited.
@@ -204,6 +207,19 @@ fn tidy_layers_hold() {
                 bad.push(format!("{}: the binary may not import {name}", source.path));
             }
         }
+    }
+    assert_none(bad);
+}
+
+#[test]
+fn tidy_the_binary_has_no_circles() {
+    let mut bad = Vec::new();
+    for source in sources("src/bin") {
+        let module = source.path.strip_prefix("src/bin/klog/").unwrap().split(['/', '.']).next().unwrap();
+        let own = BINARY_ORDER.iter().position(|known| *known == module).unwrap_or_else(|| panic!("{module} has no place in the order"));
+        let code: Vec<&str> = source.code.iter().map(|(_, line)| line.as_str()).collect();
+        let later = modules_named(&code.join("\n"), "crate::").into_iter().filter(|name| !BINARY_ORDER[..=own].contains(&name.as_str()));
+        bad.extend(later.map(|name| format!("{}: {module} may not import {name}", source.path)));
     }
     assert_none(bad);
 }

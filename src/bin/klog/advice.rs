@@ -5,27 +5,48 @@ use std::sync::OnceLock;
 
 use klog::cluster::{DEFAULT_NAME, Home, VARIABLE};
 
-use crate::{cli, session};
-
 /// A static, because advice is given far from where the cluster is chosen, and by errors that know nothing of it.
 static ABOUT: OnceLock<About> = OnceLock::new();
 
 /// The flags by which a person has named the brokers, each behind a blank.
 static TYPED: OnceLock<String> = OnceLock::new();
 
+/// Told by the table of verbs, which knows every verb and so cannot be known by what they all use.
+static VERB_AT: OnceLock<VerbAt> = OnceLock::new();
+
+/// The words with which a text begins as far as they are verbs, and whom that verb addresses.
+type VerbAt = fn(&str) -> (&str, Aim);
+
+/// Whom a verb addresses.
+pub enum Aim {
+    /// A local cluster, by `--name`.
+    Local,
+    /// Any brokers.
+    Brokers,
+    /// Neither.
+    Nobody,
+}
+
 struct About {
     home: Home,
     /// `None` where every verb means it without being told.
     name: Option<String>,
+    usual_brokers: fn() -> Option<String>,
+}
+
+/// From here on commands are recognised.
+pub fn knows_verbs(verb_at: VerbAt) {
+    VERB_AT.get_or_init(|| verb_at);
 }
 
 /// From here on advice is about the cluster in `home`. `typed` is what a person called it, if anything: a name or a path.
-pub fn is_about(home: &Home, typed: Option<&str>) {
+/// `usual_brokers` gives those of a command that names none.
+pub fn is_about(home: &Home, typed: Option<&str>, usual_brokers: fn() -> Option<String>) {
     let name = match (typed, std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty())) {
         (typed, true) => typed.map(str::to_owned),
         (typed, false) => Some(typed.map_or_else(|| home.name(), str::to_owned)).filter(|name| name != DEFAULT_NAME),
     };
-    ABOUT.get_or_init(|| About { home: home.clone(), name });
+    ABOUT.get_or_init(|| About { home: home.clone(), name, usual_brokers });
 }
 
 /// From here on advice is about the brokers that a person named by `-b`, `--profile` or `-F`. Properties are not repeated: they may be secrets.
@@ -38,15 +59,18 @@ pub fn is_at(brokers: Option<&str>, profile: Option<&str>, file: Option<&str>) {
 
 /// `text` with `--name`, `-b`, `--profile` or `-F` in each command that would go elsewhere without.
 pub fn aimed(text: &str) -> String {
-    if !text.contains("klog ") {
-        return text.to_owned();
-    }
+    let Some(verb_at) = VERB_AT.get().filter(|_| text.contains("klog ")) else { return text.to_owned() };
     let about = ABOUT.get();
     let of_local = || {
         let brokers = about.and_then(|about| about.home.read().ok().flatten()).map(|state| state.brokers());
-        flag("-b", brokers.filter(|brokers| session::usual_brokers().as_ref() != Some(brokers)).as_deref())
+        flag("-b", brokers.filter(|brokers| about.and_then(|about| (about.usual_brokers)()).as_ref() != Some(brokers)).as_deref())
     };
-    with_flags(text, &flag("--name", about.and_then(|about| about.name.as_deref())), &TYPED.get().cloned().unwrap_or_else(of_local))
+    with_flags(
+        text,
+        *verb_at,
+        &flag("--name", about.and_then(|about| about.name.as_deref())),
+        &TYPED.get().cloned().unwrap_or_else(of_local),
+    )
 }
 
 /// A flag with its value behind a blank, as a shell takes it; nothing without a value.
@@ -59,18 +83,17 @@ fn flag(flag: &str, value: Option<&str>) -> String {
 }
 
 /// `of_local` goes behind the verbs about a local cluster, `of_brokers` behind those that ask brokers.
-fn with_flags(text: &str, of_local: &str, of_brokers: &str) -> String {
+fn with_flags(text: &str, verb_at: VerbAt, of_local: &str, of_brokers: &str) -> String {
     let mut parts = text.split("klog ");
     let mut aimed = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let (path, verb) = cli::verb_at(part);
+        let (path, aim) = verb_at(part);
         let rest = &part[path.len()..];
-        let flags = match (path.split(' ').next(), verb) {
+        let flags = match aim {
             _ if [" --name ", " -b ", " --profile ", " -F ", " --help"].iter().any(|flag| rest.starts_with(flag)) => "",
-            (Some("cluster"), Some(verb)) if verb.flags.iter().any(|flag| flag.long == "name") => of_local,
-            (Some("cluster"), Some(verb)) if ["elect", "info", "quorum"].contains(&verb.name) => of_brokers,
-            (Some("produce" | "consume" | "topic" | "group" | "txn" | "top" | "config" | "user" | "quota" | "acl"), _) => of_brokers,
-            _ => "",
+            Aim::Local => of_local,
+            Aim::Brokers => of_brokers,
+            Aim::Nobody => "",
         };
         aimed += &format!("klog {path}{flags}{rest}");
     }
@@ -80,6 +103,7 @@ fn with_flags(text: &str, of_local: &str, of_brokers: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::aim_at;
 
     #[test]
     fn flags_stand_behind_the_whole_verb() {
@@ -90,16 +114,16 @@ mod tests {
             ("(klog group describe); klog cluster quorum, too", "(klog group describe -b h:1); klog cluster quorum -b h:1, too"),
             ("klog consume TOPIC", "klog consume -b h:1 TOPIC"),
         ] {
-            assert_eq!(with_flags(text, " --name big", " -b h:1"), aimed);
-            assert_eq!(with_flags(aimed, " --name other", " -b other"), aimed);
-            assert_eq!(with_flags(text, "", ""), text);
+            assert_eq!(with_flags(text, aim_at, " --name big", " -b h:1"), aimed);
+            assert_eq!(with_flags(aimed, aim_at, " --name other", " -b other"), aimed);
+            assert_eq!(with_flags(text, aim_at, "", ""), text);
         }
     }
 
     #[test]
     fn what_asks_no_cluster_stays() {
         let text = "klog serve starts one, klog cluster list and klog profile properties list, klog topic --help helps, klog topics";
-        assert_eq!(with_flags(text, " --name big", " -b h:1"), text);
+        assert_eq!(with_flags(text, aim_at, " --name big", " -b h:1"), text);
     }
 
     #[test]

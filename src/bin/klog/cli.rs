@@ -9,6 +9,7 @@ mod config;
 mod consume;
 mod group;
 mod habits;
+mod itself;
 mod log;
 mod mirror;
 mod other;
@@ -24,6 +25,7 @@ use std::ffi::OsString;
 use clap::builder::ValueParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
+use crate::advice::{self, Aim};
 use crate::exit::{Failure, Silent};
 use crate::output::{self, Talk};
 
@@ -319,19 +321,26 @@ pub fn is_verb(name: &str) -> bool {
     VERBS.iter().any(|verb| verb.name == name)
 }
 
-/// The words with which `text` begins as far as they are verbs, one of the other, and the last of these.
-pub fn verb_at(text: &str) -> (&str, Option<&'static Verb>) {
+/// The words with which `text` begins as far as they are verbs, one of the other, and whom the last of these addresses.
+pub fn aim_at(text: &str) -> (&str, Aim) {
     let (mut end, mut found) = (0, None::<&Verb>);
     while let Some(rest) = text[end..].strip_prefix(if found.is_some() { " " } else { "" }) {
         let word = rest.split(|c: char| !c.is_alphanumeric() && c != '-').next();
         let Some(verb) = found.map_or(VERBS, |verb| verb.verbs).iter().find(|verb| Some(verb.name) == word) else { break };
         (end, found) = (text.len() - rest.len() + verb.name.len(), Some(verb));
     }
-    (&text[..end], found)
+    let aim = match (text[..end].split(' ').next(), found) {
+        (Some("cluster"), Some(verb)) if verb.flags.iter().any(|flag| flag.long == "name") => Aim::Local,
+        (Some("cluster"), Some(verb)) if ["elect", "info", "quorum"].contains(&verb.name) => Aim::Brokers,
+        (Some("produce" | "consume" | "topic" | "group" | "txn" | "top" | "config" | "user" | "quota" | "acl"), _) => Aim::Brokers,
+        _ => Aim::Nobody,
+    };
+    (&text[..end], aim)
 }
 
 /// Parses the command line and runs its verb.
 pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
+    advice::knows_verbs(aim_at);
     if words.get(1).is_some_and(|word| word == "--complete") {
         return completion::listing(&words[2..]).map_or(Ok(()), run);
     }

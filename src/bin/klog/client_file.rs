@@ -6,8 +6,8 @@ use clap::ArgMatches;
 use klog::client::{ClientConfig, ConfigError};
 use klog::types::shown_key;
 
-use crate::cmd::flags::texts;
 use crate::exit::Failure;
+use crate::flags::texts;
 use crate::output::Talk;
 use crate::text::properties::{self, Entry};
 

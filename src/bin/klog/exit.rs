@@ -2,15 +2,19 @@
 //! 0 is "all done", 1 "something failed", 2 "you typed something that klog does not understand". Broken pipe is success.
 //! It must never know which verb ran.
 
+pub mod cluster;
+
 use std::fmt;
 use std::io;
-use std::process::ExitCode;
 
 use klog::client::ErrorCode;
 use klog::client::{CONSUMER_PROTOCOL, ClientError, ConfigError};
 use serde_json::{Value, json};
 
-use crate::{advice, cli, output};
+use crate::advice;
+
+/// What to do where no broker is.
+const HOW_TO_START: &str = "klog serve starts a node here, klog cluster up a local cluster; -b HOST:PORT names other brokers";
 
 /// A failure with its reason and what to do about it.
 #[derive(Debug)]
@@ -87,24 +91,6 @@ impl fmt::Display for Silent {
 
 impl std::error::Error for Silent {}
 
-/// Says what went wrong, if anything, and gives the exit code.
-pub fn finish(outcome: anyhow::Result<()>) -> ExitCode {
-    outcome.map_or_else(|error| tell(&error), |()| ExitCode::SUCCESS)
-}
-
-/// Says what went wrong, unless that was said or nobody reads it, and gives the exit code that stands for it.
-pub fn tell(error: &anyhow::Error) -> ExitCode {
-    if is_broken_pipe(error) {
-        return ExitCode::SUCCESS;
-    }
-    if let Some(Silent(status)) = error.downcast_ref::<Silent>() {
-        return ExitCode::from(*status);
-    }
-    let failure = explain(error);
-    output::failure(&failure);
-    ExitCode::from(failure.status)
-}
-
 /// Whether the reader of our output went away.
 pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
     error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
@@ -150,7 +136,7 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
         ClientError::NoBroker { tried } => {
-            failed("unreachable").hint(tried.iter().find_map(|tried| hint_of_reason(&tried.reason)).unwrap_or(how_to_start()))
+            failed("unreachable").hint(tried.iter().find_map(|tried| hint_of_reason(&tried.reason)).unwrap_or(HOW_TO_START))
         }
         // Whoever was named with -b answered; this is where brokers say that they are.
         ClientError::Connect { .. } => failed("unreachable").hint(
@@ -227,13 +213,6 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
         ("KeyMismatch", "the key of ssl.key.location is not that of ssl.certificate.location"),
     ];
     HINTS.iter().find(|(words, _)| reason.contains(words)).map(|(_, hint)| *hint)
-}
-
-fn how_to_start() -> &'static str {
-    match cli::is_verb("cluster") {
-        true => "klog serve starts a node here, klog cluster up a local cluster; -b HOST:PORT names other brokers",
-        false => "klog serve starts a node here; -b HOST:PORT names other brokers",
-    }
 }
 
 /// What to do about a broker's refusal, where that is known.

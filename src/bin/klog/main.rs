@@ -6,6 +6,7 @@ mod cli;
 mod client_file;
 mod cmd;
 mod exit;
+mod flags;
 mod output;
 mod profiles;
 mod report;
@@ -19,7 +20,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let words = verb_of_link(std::env::args_os().collect());
-    exit::finish(cli::run(words))
+    output::finish(cli::run(words))
 }
 
 /// Multi-call: through a link named `klog-produce` the binary is `klog produce`.

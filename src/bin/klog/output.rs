@@ -6,6 +6,7 @@ use std::fs::{File, Metadata};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
 use crate::advice;
-use crate::exit::Failure;
+use crate::exit::{Failure, Silent, explain, is_broken_pipe};
 
 /// Whether failures go to stdout as JSON. It is a static because a failure may come before any flag is understood.
 static JSON: AtomicBool = AtomicBool::new(false);
@@ -25,6 +26,24 @@ static JSON: AtomicBool = AtomicBool::new(false);
 /// Failures are JSON objects from here on.
 pub fn use_json() {
     JSON.store(true, Ordering::Relaxed);
+}
+
+/// Says what went wrong, if anything, and gives the exit code.
+pub fn finish(outcome: anyhow::Result<()>) -> ExitCode {
+    outcome.map_or_else(|error| tell(&error), |()| ExitCode::SUCCESS)
+}
+
+/// Says what went wrong, unless that was said or nobody reads it, and gives the exit code that stands for it.
+pub fn tell(error: &anyhow::Error) -> ExitCode {
+    if is_broken_pipe(error) {
+        return ExitCode::SUCCESS;
+    }
+    if let Some(Silent(status)) = error.downcast_ref::<Silent>() {
+        return ExitCode::from(*status);
+    }
+    let why = explain(error);
+    failure(&why);
+    ExitCode::from(why.status)
 }
 
 /// Reports why the command failed, or one part of it: for a person on stderr, with `--json` as an object on stdout.

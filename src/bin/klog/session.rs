@@ -16,9 +16,9 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
-use crate::cmd::cluster::{failure, no_controller};
-use crate::cmd::flags::texts;
+use crate::exit::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
+use crate::flags::texts;
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
 

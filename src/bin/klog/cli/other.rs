@@ -1,7 +1,6 @@
 //! The flags of the verbs that are about klog itself.
 
-use super::{Live, Verb, plain};
-use crate::cmd::other;
+use super::{Live, Verb, itself, plain};
 
 pub const COMPLETIONS: Verb = Verb {
     name: "completions",
@@ -10,7 +9,7 @@ pub const COMPLETIONS: Verb = Verb {
     examples: &[("klog completions bash > /etc/bash_completion.d/klog", "for every user of bash")],
     flags: &[plain("shell", "SHELL", "Which shell").choices(&["bash", "zsh", "fish"]).required()],
     verbs: &[],
-    run: Some(other::completions),
+    run: Some(itself::completions),
 };
 
 pub const MAN: Verb = Verb {
@@ -20,7 +19,7 @@ pub const MAN: Verb = Verb {
     examples: &[("klog man /usr/local/share/man/man1", "for man klog-produce")],
     flags: &[plain("folder", "DIR", "The folder").live(Live::Folders).required()],
     verbs: &[],
-    run: Some(other::man),
+    run: Some(itself::man),
 };
 
 pub const LINKS: Verb = Verb {
@@ -30,5 +29,5 @@ pub const LINKS: Verb = Verb {
     examples: &[("klog links ~/bin", "klog-produce, klog-consume and the others")],
     flags: &[plain("folder", "DIR", "The folder").live(Live::Folders).required()],
     verbs: &[],
-    run: Some(other::links),
+    run: Some(itself::links),
 };

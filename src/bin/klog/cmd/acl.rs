@@ -7,8 +7,8 @@ use klog::client::{Acl, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Pa
 use klog::types::TopicName;
 use serde_json::{Value, json};
 
-use super::flags::{text, texts};
 use crate::exit::Failure;
+use crate::flags::{text, texts};
 use crate::output::Talk;
 use crate::report::{Report, count_of};
 use crate::session::Session;

@@ -13,9 +13,9 @@ use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic
 use klog::types::{TopicName, TopicPartition, limits};
 use serde_json::{Value, json};
 
-use super::flags::{number, text};
 use super::place::{self, Ends};
 use crate::exit::{self, FAILED, Failure, Silent};
+use crate::flags::{number, text};
 use crate::output::{Talk, Unit};
 use crate::report::count_of;
 use crate::session::{self, Session};

@@ -7,9 +7,9 @@ use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::flags::{number, setting, texts};
 use super::topic::describe::{config_json, source_of, value_of};
 use crate::exit::Failure;
+use crate::flags::{number, setting, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -9,8 +9,8 @@ use clap::ArgMatches;
 use klog::inspect::{self, BatchHeader, DataFolder, FolderError, FoundBatch, Partition, Piece};
 use serde_json::{Value, json};
 
-use super::flags::text;
 use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::text;
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, or_dash, size_of};
 use crate::text::format::Format;

@@ -6,9 +6,9 @@ use clap::ArgMatches;
 use klog::client::PROPERTIES;
 use serde_json::json;
 
-use super::flags::{setting, text, texts};
 use crate::client_file::{BROKERS, ClientFile, replaces};
 use crate::exit::Failure;
+use crate::flags::{setting, text, texts};
 use crate::output::Talk;
 use crate::profiles::Profiles;
 use crate::report::{Report, or_dash};

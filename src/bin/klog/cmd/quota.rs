@@ -4,8 +4,8 @@ use clap::ArgMatches;
 use klog::client::QuotaOwner;
 use serde_json::{Value, json};
 
-use super::flags::{setting, text, texts};
 use crate::exit::Failure;
+use crate::flags::{setting, text, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -12,8 +12,8 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde_json::json;
 
-use super::flags::{names, number, text};
 use crate::exit::Failure;
+use crate::flags::{names, number, text};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -12,10 +12,11 @@ use klog::cluster::{Cluster, Home, ThrowAway, VARIABLE};
 use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
-use crate::cmd::cluster::{failure, interruptible, pick, program};
-use crate::cmd::flags::{number, text};
+use crate::cmd::cluster::{interruptible, pick, program};
 use crate::cmd::place::{self, Ends};
+use crate::exit::cluster::failure;
 use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::{number, text};
 use crate::output::Talk;
 use crate::session::{self, Session};
 use crate::signals::Stop;

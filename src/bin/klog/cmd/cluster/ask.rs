@@ -8,10 +8,10 @@ use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, Quoru
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
-use super::no_controller;
-use crate::cmd::flags::{parse_partitions, texts};
 use crate::cmd::place::partitions_of;
+use crate::exit::cluster::no_controller;
 use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::{parse_partitions, texts};
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;

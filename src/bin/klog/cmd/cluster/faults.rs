@@ -6,8 +6,8 @@ use klog::types::BrokerId;
 use serde_json::json;
 
 use super::{failure, home, node_id, node_ids, runtime};
-use crate::cmd::flags::text;
 use crate::exit::Failure;
+use crate::flags::text;
 use crate::output::Talk;
 use crate::report::list_of;
 

@@ -12,7 +12,7 @@ use klog::types::BrokerId;
 use serde_json::json;
 
 use super::{failure, home, node_ids, runtime};
-use crate::cmd::flags::number;
+use crate::flags::number;
 use crate::output::{Talk, is_abandoned};
 use crate::signals::Stop;
 

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::end::tell_if_left;
 use super::{failure, home, interruptible_by, node_id, program, runtime, shown, unless_kept};
-use crate::cmd::flags::text;
 use crate::exit::Failure;
+use crate::flags::text;
 use crate::output::Talk;
 use crate::report::{count_of, list_of};
 

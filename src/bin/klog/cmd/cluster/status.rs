@@ -7,7 +7,8 @@ use clap::ArgMatches;
 use klog::cluster::{Cluster, ClusterState, NodeStatus, Partitions, Role, State, Status};
 use serde_json::{Value, json};
 
-use super::{NO_CONTROLLER, failure, home, runtime};
+use super::{failure, home, runtime};
+use crate::exit::cluster::NO_CONTROLLER;
 use crate::exit::{FAILED, Silent};
 use crate::output::{Talk, is_abandoned};
 use crate::report::{list_of, or_dash, size_of};

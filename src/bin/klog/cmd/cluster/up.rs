@@ -17,11 +17,12 @@ use serde_json::json;
 use super::run::{how, last_words};
 use super::{count, failure, interruptible_by, nodes, program, runtime, status, unless_kept};
 use crate::advice;
-use crate::cmd::flags::{text, texts};
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
+use crate::flags::{text, texts};
 use crate::output::Talk;
 use crate::report::{count_of, list_of};
+use crate::session::usual_brokers;
 
 /// Between two pictures of a cluster in the foreground.
 const SHOW_EVERY: Duration = Duration::from_secs(1);
@@ -82,7 +83,7 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         (named, meant) => named.or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
     };
     let home = Home::named(&name).map_err(failure)?;
-    advice::is_about(&home, Some(&name));
+    advice::is_about(&home, Some(&name), usual_brokers);
     let unset = unset(matches, &home)?;
     // Flags count more than a file, also where they take something away.
     for settings in described.nodes.iter_mut().flatten().map(|node| &mut node.settings).chain([&mut described.settings]) {

@@ -21,9 +21,9 @@ use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
-use crate::cmd::flags::patterns;
 use crate::cmd::place;
 use crate::exit::{self, FAILED, Failure, Silent};
+use crate::flags::patterns;
 use crate::output::{self, Talk, Unit};
 use crate::report::count_of;
 use crate::session::{self, LEADERLESS_MAX, Session};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 
-use crate::cmd::flags::{names, number, partitions, text, texts};
 use crate::exit::Failure;
+use crate::flags::{names, number, partitions, text, texts};
 use crate::text::escape::unescape;
 use crate::text::format::Format;
 use crate::text::grep::Grep;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{Described, Lags, described, find};
 use crate::exit;
-use crate::output::{Talk, is_abandoned};
+use crate::output::{self, Talk, is_abandoned};
 use crate::report::{Report, or_dash};
 use crate::session::Session;
 
@@ -32,7 +32,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         match show(&session, matches, talk) {
             Ok(()) => {}
             Err(error) if exit::explain(&error).status == exit::USAGE => return Err(error),
-            Err(error) => _ = exit::tell(&error),
+            Err(error) => _ = output::tell(&error),
         }
         if is_abandoned(&io::stdout()) {
             return Ok(());

@@ -3,8 +3,8 @@
 use clap::ArgMatches;
 use serde_json::json;
 
-use crate::cmd::flags::text;
 use crate::exit::Failure;
+use crate::flags::text;
 use crate::output::Talk;
 use crate::session::Session;
 

@@ -7,7 +7,7 @@ use klog::types::TopicPartition;
 use serde_json::json;
 
 use super::{Described, Lags, described, find};
-use crate::cmd::flags::names;
+use crate::flags::names;
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -12,10 +12,10 @@ use clap::ArgMatches;
 use klog::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
-use crate::cmd::flags::{names, patterns};
 use crate::cmd::place::Ends;
 use crate::cmd::topic::Missing;
 use crate::exit::Failure;
+use crate::flags::{names, patterns};
 use crate::output::Talk;
 use crate::report::count_of;
 use crate::session::Session;

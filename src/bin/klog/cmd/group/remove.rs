@@ -6,8 +6,8 @@ use klog::types::TopicPartition;
 use serde_json::json;
 
 use super::{DEAD, find, unknown};
-use crate::cmd::flags::{names, text};
 use crate::exit::Failure;
+use crate::flags::{names, text};
 use crate::output::Talk;
 use crate::report::{Report, count_of};
 use crate::session::Session;

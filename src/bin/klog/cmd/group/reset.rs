@@ -8,9 +8,9 @@ use klog::client::CommittedOffset;
 use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::flags::{parse_partitions, text, texts};
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
+use crate::flags::{parse_partitions, text, texts};
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;

@@ -21,11 +21,11 @@ use klog::client::{
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
-use super::flags::{number, patterns, text, texts};
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
 use super::relay::{Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, open_source, target_lost};
 use crate::exit::{self, FAILED, Failure, Silent};
+use crate::flags::{number, patterns, text, texts};
 use crate::output::{self, Talk, Unit};
 use crate::report::{Report, count_of, size_of};
 use crate::session::{self, Session};

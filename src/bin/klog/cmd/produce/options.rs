@@ -9,8 +9,8 @@ use clap::ArgMatches;
 use klog::client::ClientError;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
-use crate::cmd::flags::{number, text, texts};
 use crate::exit::Failure;
+use crate::flags::{number, text, texts};
 use crate::output;
 use crate::text::escape::unescape;
 use crate::text::format::Format;

@@ -4,7 +4,8 @@ use klog::cluster::{Cluster, Home};
 use klog::types::BrokerId;
 use ratatui::crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
 
-use crate::cmd::cluster::{failure, program};
+use crate::cmd::cluster::program;
+use crate::exit::cluster::failure;
 use crate::exit::{self, Failure};
 
 /// What a key asks for.

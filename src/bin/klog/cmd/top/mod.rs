@@ -17,9 +17,9 @@ use ratatui::crossterm::event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::flags::{patterns, text, texts};
 use super::topic::{Missing, find};
 use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::{patterns, text, texts};
 use crate::output::Talk;
 use crate::session::{self, Session};
 use crate::signals::{self, Stop};

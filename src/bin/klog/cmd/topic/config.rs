@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::SHOWN_WITHIN;
 use super::describe::{config_json, source_of, value_of};
-use crate::cmd::flags::{setting, text, texts};
 use crate::exit::Failure;
+use crate::flags::{setting, text, texts};
 use crate::output::Talk;
 use crate::report::Report;
 use crate::session::Session;

@@ -10,10 +10,10 @@ use klog::client::{
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::flags::{number, setting, text, texts};
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, open_source, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::{number, setting, text, texts};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
 use crate::session::{self, Session};

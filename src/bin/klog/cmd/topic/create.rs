@@ -7,8 +7,8 @@ use klog::client::{ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 
-use crate::cmd::flags::{assignment, names, number, setting, texts};
 use crate::exit::Failure;
+use crate::flags::{assignment, names, number, setting, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

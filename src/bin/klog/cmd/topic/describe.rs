@@ -8,8 +8,8 @@ use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
 use super::{SHOWN_WITHIN, find};
-use crate::cmd::flags::{text, texts};
 use crate::exit;
+use crate::flags::{text, texts};
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;

@@ -4,8 +4,8 @@ use clap::ArgMatches;
 use klog::types::TopicName;
 use serde_json::json;
 
-use crate::cmd::flags::{assignment, text};
 use crate::exit::Failure;
+use crate::flags::{assignment, text};
 use crate::output::Talk;
 use crate::report::Report;
 use crate::session::Session;

@@ -20,8 +20,8 @@ use klog::client::{ClientError, ErrorCode, TopicInfo, Topics, Unheard};
 use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
-use super::flags::{names, patterns};
 use crate::exit::Failure;
+use crate::flags::{names, patterns};
 use crate::session::Session;
 
 /// How long a broker may take to say what is only shown: without it there is a `-`.

@@ -7,9 +7,9 @@ use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, together};
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::flags::{self, names, number, text, texts};
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
+use crate::flags::{self, names, number, text, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -4,9 +4,9 @@ use clap::ArgMatches;
 use klog::types::{Offset, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::flags::{self, text};
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
+use crate::flags::{self, text};
 use crate::output::Talk;
 use crate::report::{Report, count_of};
 use crate::session::Session;

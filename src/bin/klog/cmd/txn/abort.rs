@@ -6,8 +6,8 @@ use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::hanging::{Known, still_open};
-use crate::cmd::flags::{names, number, text};
 use crate::exit::Failure;
+use crate::flags::{names, number, text};
 use crate::output::Talk;
 use crate::report::Report;
 use crate::session::Session;

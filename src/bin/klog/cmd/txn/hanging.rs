@@ -8,8 +8,8 @@ use klog::client::{ActiveProducer, ClientError, TransactionFilter, TransactionIn
 use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::cmd::flags::{partitions, text};
 use crate::cmd::topic::{self, Missing};
+use crate::flags::{partitions, text};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;

@@ -6,9 +6,9 @@ use klog::types::ProducerId;
 use serde_json::json;
 
 use super::{open_for, show_duration};
-use crate::cmd::flags::{names, patterns, text, texts};
 use crate::cmd::topic::Missing;
 use crate::exit::Failure;
+use crate::flags::{names, patterns, text, texts};
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;

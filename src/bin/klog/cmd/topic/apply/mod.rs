@@ -15,8 +15,8 @@ use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::flags::text;
 use crate::exit::Failure;
+use crate::flags::text;
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;

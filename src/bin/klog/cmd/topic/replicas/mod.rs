@@ -11,8 +11,8 @@ use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
 use super::{find, lacking};
-use crate::cmd::flags::{self, assignment, number, text, texts};
 use crate::exit::Failure;
+use crate::flags::{self, assignment, number, text, texts};
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;

@@ -10,15 +10,15 @@ use clap::ArgMatches;
 use clap_complete::Shell;
 use serde_json::json;
 
-use super::flags::text;
-use crate::cli::{self, pages};
+use super::{VERBS, completion, pages};
 use crate::exit::{self, FAILED, Failure, Silent};
+use crate::flags::text;
 use crate::output::{self, Talk};
 
 /// Writes a completion script to stdout.
 pub fn completions(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let shell: Shell = text(matches, "shell").unwrap_or_default().parse().map_err(Failure::usage)?;
-    let script = cli::completion::script(shell);
+    let script = completion::script(shell);
     match talk.json {
         true => Ok(talk.object(&json!({ "shell": shell.to_string(), "script": script }))?),
         false => Ok(io::stdout().write_all(script.as_bytes())?),
@@ -48,7 +48,7 @@ pub fn links(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
     let program = std::env::current_exe().context("finding klog's own binary")?;
     let (mut links, mut made, mut failed) = (Vec::new(), String::new(), Vec::new());
-    for verb in cli::VERBS {
+    for verb in VERBS {
         let link = folder.join(format!("klog-{}", verb.name));
         match symlink(&program, &link) {
             Ok(()) => made += &format!("{}\n", link.display()),

@@ -1,0 +1,94 @@
+//! What the errors of local clusters are called, and what can be done about them. It must never know which verb ran.
+
+use klog::cluster::{ClusterError, State};
+use klog::types::BrokerId;
+
+use super::{Failure, of_client};
+
+/// The code of a node that did not start.
+pub const NOT_STARTED: &str = "node_not_started";
+
+/// What to do where nobody is the controller.
+pub const NO_CONTROLLER: &str =
+    "a majority of the voters has to run and reach each other (one with a new disk does not count): klog cluster status shows them";
+
+/// No broker has found one in that time.
+pub fn no_controller(within: std::time::Duration) -> Failure {
+    Failure::failed("no_controller", format!("the brokers found no controller within {} s", within.as_secs_f64())).hint(NO_CONTROLLER)
+}
+
+/// How a node comes back that does not run.
+fn way_back(id: BrokerId, is: State) -> Option<String> {
+    match is {
+        State::Running => None,
+        State::Paused => Some(format!("klog cluster resume {id} lets it go on")),
+        State::Stopped | State::Killed | State::Died => Some(format!("klog cluster start {id} starts it")),
+    }
+}
+
+/// What a person or a script is told.
+pub fn failure(error: ClusterError) -> Failure {
+    let message = error.to_string();
+    let failed = |code| Failure::failed(code, message.clone());
+    match error {
+        ClusterError::Name { .. } => Failure::usage(message),
+        ClusterError::NoHome => failed("no_home").hint("HOME=DIR klog cluster … takes DIR/.local/share/klog/clusters"),
+        ClusterError::Unknown { known, .. } if known.is_empty() => failed("unknown_cluster").hint("klog cluster up starts one"),
+        ClusterError::Unknown { known, .. } => failed("unknown_cluster").hint(format!("there are: {}", known.join(", "))),
+        ClusterError::Several { .. } => Failure::usage(message).hint("--name NAME says which"),
+        ClusterError::NoNode { known, .. } => failed("unknown_node").hint(format!("its nodes are {}", joined(&known, ","))),
+        ClusterError::WrongState { id, is } => match way_back(id, is) {
+            Some(hint) => failed("wrong_state").hint(hint),
+            None => failed("wrong_state"),
+        },
+        ClusterError::Running { .. } => failed("running").hint("klog cluster down stops it"),
+        ClusterError::Busy { .. } => failed("busy"),
+        ClusterError::Different { .. } => {
+            failed("different").hint("klog cluster up takes it as it is, klog cluster add adds a node, klog cluster rm removes it")
+        }
+        ClusterError::PortKept { .. } => failed("port_kept").hint("klog cluster down first, then klog cluster up with the port"),
+        ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
+        ClusterError::StateFile { path, .. } => {
+            failed("state_file").hint(format!("without {} klog cluster up finds nodes that run by themselves", path.display()))
+        }
+        ClusterError::Description { .. } => Failure::usage(message),
+        ClusterError::PortTaken { .. } => failed("port_taken").hint("--port PORT takes others, --port auto those that are free"),
+        ClusterError::DataTaken { holder: None, .. } => {
+            failed("data_taken").hint("that process cannot be seen from here: end it in the container or sandbox where it was started")
+        }
+        ClusterError::DataTaken { .. } => failed("data_taken"),
+        ClusterError::DataForeign { .. } => failed("data_foreign").hint("klog cluster up --data DIR takes another place"),
+        ClusterError::OnlyVoterEmpty { .. } => {
+            failed("data_lost").hint("put the folder back; klog cluster rm gives up the data of all nodes")
+        }
+        ClusterError::DataOfOther { name, .. } => {
+            failed("data_of_other").hint(format!("klog cluster up --name {name} starts it, --data DIR takes another place"))
+        }
+        ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => failed(NOT_STARTED),
+        ClusterError::LastNode { .. } => failed("last_node"),
+        ClusterError::TooFewNodes { tp, .. } => {
+            failed("too_few_nodes").hint(format!("klog cluster add adds a node, klog topic delete {} removes the topic", tp.topic))
+        }
+        ClusterError::NoTopics { .. } => failed("topics_not_made"),
+        ClusterError::ReplicaDown { id, is, .. } | ClusterError::SourceDown { id, is, .. } => {
+            failed("replica_down").hint(way_back(id, is).unwrap_or_default())
+        }
+        ClusterError::NotMoved { id, .. } => {
+            failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
+        }
+        ClusterError::NoController { .. } => failed("no_controller").hint(NO_CONTROLLER),
+        ClusterError::NoMajority { down, .. } => {
+            failed("no_majority").hint(format!("klog cluster start {} first, or klog cluster heal", joined(&down, " ")))
+        }
+        ClusterError::TooFewVoters { down } => failed("no_majority").hint(format!("klog cluster start {} first", joined(&down, " "))),
+        ClusterError::NotLetGo { id, .. } => {
+            failed("not_let_go").hint(format!("klog cluster quorum shows who votes; klog cluster decommission {id} tries again"))
+        }
+        ClusterError::Fault { .. } => failed("fault_not_set"),
+        ClusterError::Client(error) => of_client(&error, message),
+    }
+}
+
+fn joined(ids: &[BrokerId], between: &str) -> String {
+    ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(between)
+}
