@@ -393,8 +393,10 @@ fn what_is_left_after_a_trim_is_copied_wherever_other_readers_begin() {
         let (from, to) = (Watched::start(), Node::start());
         ok(&from.node, &["produce", "t"], b"1\n2\n3\n");
         from.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "1", "-y"]));
-        let words = verb.replace("FROM", &from.address).replace("TO", to.address()) + " -X auto.offset.reset=latest";
-        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(words.split(' ')).timeout(LONG).assert().success();
+        let words = verb.replace("FROM", &from.address).replace("TO", to.address()) + " --profile p";
+        let place = Place::new();
+        place.words("profile set p -b h:1 -X auto.offset.reset=latest").good();
+        place.words(&words).good();
         let (node, topic) = if verb.starts_with("mirror") { (&to, "t") } else { (&from.node, "c") };
         check(node, &["consume", topic, "-e"], "2\n3\n");
     }

@@ -36,8 +36,9 @@ const SYNONYMS: [[&str; 2]; 3] = [
 /// only tune, and should keep nobody from listing topics.
 const BINDING: [&str; 6] = ["acks", BROKERS, "isolation.level", "sasl.", "security.", "ssl."];
 
-/// These say who the other program is. With them a look at a topic would take records from its group, or put it out of that.
-const OF_ITS_OWNER: [&str; 2] = ["group.id", "group.instance.id"];
+/// These say who the other program is, and that it commits by itself. With them a look at a topic would take records from its group, or put
+/// it out of that; and a group of our own would get the same records each time.
+const OF_ITS_OWNER: [&str; 3] = ["group.id", "group.instance.id", "enable.auto.commit"];
 
 /// Certificates and keys in the text itself, each with the property that names a file of them. Without the first two others would be
 /// trusted than the file says, so they cannot be passed over.

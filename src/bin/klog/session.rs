@@ -18,7 +18,7 @@ use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
 use crate::exit::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
-use crate::flags::texts;
+use crate::flags::{text, texts};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
 
@@ -197,11 +197,20 @@ impl Named {
 
 /// The client's settings as the flags, the environment and the profile say.
 pub fn config(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Target> {
-    config_over(matches, talk, &[])
+    config_with(matches, talk, Own::default())
 }
 
-/// The same over defaults of a verb's own: whatever somebody sets counts more.
-pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) -> anyhow::Result<Target> {
+/// Properties that a verb sets itself.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Own<'a> {
+    /// Whatever somebody sets counts more.
+    pub defaults: &'a [(&'a str, &'a str)],
+    /// What it needs to keep its promises. Only `-X` counts more: a profile or a file was not written with this verb in mind.
+    pub needs: &'a [(&'a str, &'a str)],
+}
+
+/// The same with properties of a verb's own.
+pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Result<Target> {
     let profiles = Profiles::read()?;
     let picked = profiles.pick(typed_profile(matches))?;
     let file = ClientFile::read(matches, talk)?;
@@ -219,7 +228,7 @@ pub fn config_over(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) 
         None => (local(talk)?, None),
     };
     advice::is_at(typed_brokers(matches).map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
-    configure(matches, talk, Given { defaults, profile, password: password(), file }, named)
+    configure(matches, talk, Given { own, profile, password: password(), file }, named)
 }
 
 /// The brokers that the command line names itself, and by which flag.
@@ -229,8 +238,9 @@ pub fn typed_brokers(matches: &ArgMatches) -> Option<(&str, &'static str)> {
     of_property.map(|brokers| (brokers, "-X bootstrap.servers")).or(of_flag)
 }
 
-/// One side of a verb that talks to two clusters: the name of a profile, which then counts for that side alone, or brokers.
-pub fn config_of_side(matches: &ArgMatches, talk: Talk, place: &str, flag: &str) -> anyhow::Result<Target> {
+/// One side of a verb that talks to two clusters, which `flag` names: a profile, which then counts for that side alone, or brokers.
+pub fn config_of_side(matches: &ArgMatches, talk: Talk, flag: &str, own: Own<'_>) -> anyhow::Result<Target> {
+    let place = text(matches, flag).unwrap_or_default();
     if let Some(path) = client_file::typed(matches) {
         let failure = Failure::usage(format!("-F {path} would count for both clusters, and so would a password in it"));
         return Err(failure.hint("a profile for each side: klog profile set NAME -F FILE").into());
@@ -238,13 +248,13 @@ pub fn config_of_side(matches: &ArgMatches, talk: Talk, place: &str, flag: &str)
     let profiles = Profiles::read()?;
     let (named, profile) = match profiles.profiles.get(place) {
         Some(profile) => (Named::new(&profile.brokers, By::Profile(place.to_owned())), Some(profile)),
-        None => typed(place, flag, profiles.pick(typed_profile(matches))?),
+        None => typed(place, &flag.to_uppercase(), profiles.pick(typed_profile(matches))?),
     };
     // What would count with -b is no help for one side.
     let named = Named { left_out: None, ..named };
     // There is one variable for both sides: it is no password of one that has its own.
     let password = password().filter(|_| profile.is_none_or(|profile| !profile.properties.contains_key("sasl.password")));
-    configure(matches, talk, Given { profile, password, ..Given::default() }, named)
+    configure(matches, talk, Given { own, profile, password, ..Given::default() }, named)
 }
 
 /// Brokers that no profile is about: those of a cluster that klog itself started.
@@ -262,20 +272,20 @@ fn typed_profile(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("profile").map(String::as_str)
 }
 
-/// Who sets properties. Each counts more than the one before, and `-X` most.
+/// Who sets properties. Each counts more than the one before; then come the verb's needs, and `-X`.
 #[derive(Default)]
 struct Given<'a> {
-    defaults: &'a [(&'a str, &'a str)],
+    own: Own<'a>,
     profile: Option<&'a Profile>,
     file: ClientFile,
     password: Option<String>,
 }
 
 fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -> anyhow::Result<Target> {
-    let Given { defaults, profile, password, file } = given;
+    let Given { own, profile, password, file } = given;
     talk.explain(format!("brokers {} ({})", named.brokers, named.by));
     let mut client = servers(&named.brokers, &named.by.to_string())?;
-    for (key, value) in defaults {
+    for (key, value) in own.defaults {
         client.set(key, value)?;
     }
     for (key, value) in profile.iter().flat_map(|profile| &profile.properties) {
@@ -284,8 +294,8 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     for (key, value) in &file.properties {
         client.set(key, value).with_context(|| file.path.clone())?;
     }
-    if let Some(password) = password {
-        client.set("sasl.password", &password)?;
+    for (key, value) in password.as_deref().map(|password| ("sasl.password", password)).iter().chain(own.needs) {
+        client.set(key, value)?;
     }
     for property in texts(matches, "property") {
         let Some((key, value)) = property.split_once('=') else {

@@ -341,15 +341,15 @@ pub const PROPERTIES: &[Property] = &[
         key: "acks",
         expects: "0, 1 or all",
         apply: |c, v| {
-            c.producer.acks = match v {
+            let acks = match v {
                 "0" => Acks::None,
                 "1" => Acks::Leader,
                 "all" | "-1" => Acks::All,
                 _ => return None,
             };
-            // As Kafka's producer does where idempotence was not asked for: weaker acks turn it off.
-            if c.producer.acks != Acks::All {
-                c.producer.idempotence = false;
+            // As Kafka's producer does where idempotence was not asked for: weaker acks turn it off, for as long as they hold.
+            if acks != c.producer.acks {
+                (c.producer.acks, c.producer.idempotence) = (acks, acks == Acks::All);
             }
             Some(())
         },
@@ -379,8 +379,10 @@ pub const PROPERTIES: &[Property] = &[
         expects: "1 to 9, for compression.type gzip",
         apply: |c, v| {
             let level = v.parse().ok().filter(|level| (1..=9).contains(level))?;
-            let gzip = matches!(c.producer.compression, Codec::Gzip(_) | Codec::None).then_some(Codec::Gzip(Some(level)));
-            put(&mut c.producer.compression, gzip)
+            if matches!(c.producer.compression, Codec::Gzip(_) | Codec::None) {
+                c.producer.compression = Codec::Gzip(Some(level));
+            }
+            Some(())
         },
     },
     Property {
@@ -400,8 +402,10 @@ pub const PROPERTIES: &[Property] = &[
         expects: "-131072 to 22, for compression.type zstd",
         apply: |c, v| {
             let level = v.parse().ok().filter(|level| (-131_072..=22).contains(level))?;
-            let zstd = matches!(c.producer.compression, Codec::Zstd(_) | Codec::None).then_some(Codec::Zstd(Some(level)));
-            put(&mut c.producer.compression, zstd)
+            if matches!(c.producer.compression, Codec::Zstd(_) | Codec::None) {
+                c.producer.compression = Codec::Zstd(Some(level));
+            }
+            Some(())
         },
     },
     Property {
@@ -666,9 +670,19 @@ mod tests {
     }
 
     #[test]
+    fn idempotence_comes_back_with_acks_unless_it_was_turned_off() {
+        for (key, value, comes_back) in [("acks", "1", true), ("enable.idempotence", "false", false)] {
+            let mut config = check(key, value).expect("known");
+            config.set("acks", "all").expect("known");
+            assert_eq!(config.producer.idempotence, comes_back, "{key}");
+        }
+    }
+
+    #[test]
     fn a_level_may_come_before_its_codec() {
         let mut config = check("compression.gzip.level", "9").expect("known");
         config.set("compression.type", "gzip").expect("known");
+        config.set("compression.zstd.level", "3").expect("is for another codec");
         assert_eq!(config.producer.compression, Codec::Gzip(Some(9)));
     }
 

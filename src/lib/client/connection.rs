@@ -330,7 +330,8 @@ impl Connection {
         self.answer_within(pending, limit).await
     }
 
-    async fn answer_within<R: Request>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
+    /// As [`Connection::answer`], with a limit of its own.
+    pub(super) async fn answer_within<R: Request>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
         let version = pending.version;
         let frame = self.frame_within(pending, limit).await?;
         super::together::answered();

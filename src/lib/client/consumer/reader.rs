@@ -142,7 +142,8 @@ impl Reader {
                 let answer = async {
                     let connection = client.connection(Target::Broker(broker), Lane::Fetch).await?;
                     let pending = connection.submit(cap, &request, Vec::new()).await?;
-                    connection.answer(pending).await
+                    // The broker may say nothing for as long as it was told to wait.
+                    connection.answer_within(pending, client.config().request_timeout + client.config().consumer.fetch_wait_max).await
                 };
                 Done::Fetched { broker, answer: answer.await, wanted: partitions }
             });

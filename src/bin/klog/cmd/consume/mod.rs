@@ -26,7 +26,7 @@ use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::patterns;
 use crate::output::{self, Talk, Unit};
 use crate::report::count_of;
-use crate::session::{self, LEADERLESS_MAX, Session};
+use crate::session::{self, LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
 use crate::text::offsets::{Edge, Range};
 use crate::text::time::now_ms;
@@ -41,6 +41,8 @@ use tail::Windows;
 
 /// What holds unless somebody sets it: positions wait a second to be committed, and who follows sees new partitions soon.
 const DEFAULTS: &[(&str, &str)] = &[("enable.auto.commit", "true"), ("auto.commit.interval.ms", "1000"), ("metadata.max.age.ms", "5000")];
+/// Records that are there come, however few.
+const AT_ONCE: (&str, &str) = ("fetch.min.bytes", "1");
 /// How long one wait for records lasts.
 const POLL: Duration = Duration::from_millis(200);
 /// When a person begins to wonder why nothing comes.
@@ -51,7 +53,11 @@ const OUTSIDE_MAX: Duration = Duration::from_secs(60);
 /// Reads until there is a reason to stop.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let options = Options::read(matches, talk.json)?;
-    let mut target = session::config_over(matches, talk, DEFAULTS)?;
+    // Who says where reading begins, or where it ends without a group, does not mean the end where records are gone or nothing is said.
+    let is_placed = options.range.from.is_some_and(|from| from != Edge::Stored)
+        || options.group.is_none() && (options.exit || options.range.to.is_some() || options.tail.is_some());
+    let needs: Vec<_> = [AT_ONCE].into_iter().chain(is_placed.then_some(("auto.offset.reset", "earliest"))).collect();
+    let mut target = session::config_with(matches, talk, Own { defaults: DEFAULTS, needs: &needs })?;
     for (key, value) in &options.properties {
         target.client.set(key, value)?;
     }

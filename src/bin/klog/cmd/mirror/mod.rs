@@ -23,7 +23,7 @@ use serde_json::json;
 
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, open_source, target_lost};
+use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, target_lost};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, patterns, text, texts};
 use crate::output::{self, Talk, Unit};
@@ -53,12 +53,12 @@ type Settings = BTreeMap<String, String>;
 
 /// Copies what there is, or follows.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let place = |flag| session::config_of_side(matches, talk, text(matches, flag).unwrap_or_default(), &flag.to_uppercase());
-    let from = open_source(place("from")?).context("the source")?;
+    let place = |flag| session::config_of_side(matches, talk, flag, PROPERTIES);
+    let from = Session::open_parallel(place("from")?).context("the source")?;
     let to = Session::open_parallel(place("to")?).context("the target")?;
     if to.client.config().producer.acks == Acks::None {
         let failure = Failure::usage("without acks the target does not say where records are, nor whether it has them");
-        return Err(failure.hint("-X acks=all").into());
+        return Err(failure.hint("leave -X acks=0 out").into());
     }
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
     if source.id.is_some() && source.id == target.id {

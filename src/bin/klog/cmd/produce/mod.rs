@@ -22,7 +22,7 @@ use serde_json::json;
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
-use crate::session::{self, Session};
+use crate::session::{self, Own, Session};
 use crate::signals::{Stop, StopFd};
 use crate::text::input::{BadInput, Shape, Step};
 use failed::Came;
@@ -34,6 +34,7 @@ use source::{Filled, Source};
 
 /// What holds unless somebody sets it. A transaction may be open for as long as brokers allow, for the input may come slowly.
 const DEFAULTS: &[(&str, &str)] = &[("allow.auto.create.topics", "true"), ("transaction.timeout.ms", "900000")];
+const TRANSACTIONS_NEED: &[(&str, &str)] = &[("acks", "all"), ("enable.idempotence", "true")];
 
 /// How long records wait without a word from a broker before it is looked whether there is one.
 const STILL_AFTER: Duration = Duration::from_secs(1);
@@ -43,7 +44,10 @@ const REFUSED_LOOKS: u32 = 3;
 /// Reads all input and stores it.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let options = Options::read(matches, talk.json)?;
-    let mut target = session::config_over(matches, talk, DEFAULTS)?;
+    // A flag counts more than -X too, which must not be refused for what the profile says of the same.
+    let mut needs: Vec<(&str, &str)> = options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
+    needs.extend(TRANSACTIONS_NEED.iter().filter(|_| options.txn.is_some()));
+    let mut target = session::config_with(matches, talk, Own { defaults: DEFAULTS, needs: &needs })?;
     for (key, value) in &options.properties {
         target.client.set(key, value)?;
     }

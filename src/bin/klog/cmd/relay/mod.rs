@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 
 use klog::client::{
     ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
-    OffsetReset, Position, Producer, TopicWriter, Topics,
+    Position, Producer, TopicWriter, Topics,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
 use super::place;
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::session::{LEADERLESS_MAX, Session, Target};
+use crate::session::{LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
 use retention::Retention;
 use trail::Trail;
@@ -29,6 +29,17 @@ use trail::Trail;
 const POLL: Duration = Duration::from_millis(200);
 /// How long a transaction is open: readers of the target wait for its end.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
+/// Each record comes once and in order, none that was aborted, and all that are left where some were deleted before they were read.
+pub const PROPERTIES: Own<'static> = Own {
+    defaults: &[],
+    needs: &[
+        ("acks", "all"),
+        ("enable.idempotence", "true"),
+        ("isolation.level", "read_committed"),
+        ("auto.offset.reset", "earliest"),
+        ("fetch.min.bytes", "1"),
+    ],
+};
 /// What stands between a [`target_note`] and the id of the source, where brokers have ids.
 pub const SOURCE_NOTE: &str = " from ";
 /// The code of a failure for a target that was deleted.
@@ -434,15 +445,6 @@ impl<'a> Relay<'a> {
     pub fn abandon(self) {
         let _ = self.to.wait(self.producer.close());
     }
-}
-
-/// Connects to the cluster that is read. Where records were deleted before they were read, those that are left come: settings that were made
-/// for other readers may say that they begin at the end.
-pub fn open_source(mut source: Target) -> anyhow::Result<Session> {
-    if source.client.consumer.offset_reset != OffsetReset::None {
-        source.client.consumer.offset_reset = OffsetReset::Earliest;
-    }
-    Session::open_parallel(source)
 }
 
 /// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.

@@ -44,7 +44,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Failure::usage(format!("--interval: at least {INTERVAL_MIN:?}")).into());
     }
     let wanted = wanted(matches)?;
-    let session = Session::open_parallel(session::config_over(matches, talk, PATIENCE)?)?;
+    let session = Session::open_parallel(session::config_with(matches, talk, session::Own { defaults: PATIENCE, needs: &[] })?)?;
     let live = !talk.json && !matches.get_flag("once") && io::stdout().is_terminal();
     // Who watches may wait for a topic; a snapshot without it would look as if it were idle.
     let missing = match texts(matches, "topic").is_empty() || live {

@@ -5,13 +5,14 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Position, TopicInfo, Topics,
+    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position, TopicInfo,
+    Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{Pumped, Relay, Route, SOURCE_NOTE, open_source, source_cut, target_lost, target_note};
+use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, setting, text, texts};
 use crate::output::{self, Talk, Unit};
@@ -34,7 +35,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let partitions: Option<i32> = number(matches, "partitions")?;
     let replicas: Option<i16> = number(matches, "replicas")?;
-    let session = open_source(session::config(matches, talk)?)?;
+    let mut target = session::config_with(matches, talk, PROPERTIES)?;
+    // The records of a key stay together, and so in order. Which hash does that is the profile's to say.
+    let is_typed = texts(matches, "property").iter().any(|property| property.starts_with("partitioner="));
+    if !is_typed && matches!(target.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
+        target.client.producer.partitioner = Partitioner::Murmur2;
+    }
+    let session = Session::open_parallel(target)?;
     let source = session.wait(session.client.topic_now(&from, false))?;
     let tps = place::partitions_of(&session, from.as_str(), None)?;
     let as_of = session.client.cluster();
