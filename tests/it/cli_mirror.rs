@@ -6,7 +6,8 @@ use std::sync::mpsc;
 use std::time::Instant;
 
 use klog::wire::api::ApiKey;
-use klog::wire::api::k03_metadata::MetadataRequest;
+use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic};
+use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -26,7 +27,9 @@ impl Follower {
 
     fn of(command: &mut Command) -> Follower {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let says = Box::new(BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap));
+        let (lines, (tell, told)) = (BufReader::new(child.stderr.take().unwrap()).lines(), mpsc::channel());
+        std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| tell.send(line)));
+        let says = Box::new(std::iter::from_fn(move || told.recv_timeout(LONG).ok()));
         Follower { child, says }
     }
 
@@ -187,7 +190,7 @@ fn a_target_that_is_deleted_gets_everything_whether_records_are_under_way_or_not
     ["busy", "idle"].into_iter().for_each(|topic| until_it_has(&to.node, topic, "1\n"));
     to.before(ApiKey::Produce, |_, node| node(&["topic", "delete", "busy", "idle", "-y"]));
     ok(&from, &["produce", "busy"], b"2\n");
-    mirror.says("in the target, and mirrored anew");
+    mirror.says("in the target, and to be mirrored anew");
     until_it_has(&to.node, "busy", "1\n2\n");
     until_it_has(&to.node, "idle", "1\n");
 }
@@ -425,4 +428,69 @@ fn a_mirror_that_follows_begins_without_a_partition_that_nobody_leads() {
     from.cluster("start 3").good();
     has("1", b"before\nsince\n");
     has("2", b"since\n");
+}
+
+#[test]
+fn a_loss_in_the_target_is_noted_though_the_source_is_away() {
+    let (from, to) = (Watched::start(), Watched::start());
+    ok(&from.node, &["produce", "t"], b"1\n2\n");
+    let words = ["mirror", &from.address, &to.address];
+    ok(&to.node, &words, b"");
+    let mut mirror = Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words).arg("--follow"));
+    let (tell, asked) = mpsc::channel();
+    let (go_on, may_go_on) = mpsc::channel::<()>();
+    to.answers_some(move |request: ProduceRequest| {
+        tell.send(()).ok().and_then(|()| may_go_on.recv().ok())?;
+        let partition_responses = vec![ResponsePartitionResponse { base_offset: 1, ..Default::default() }];
+        let topic = ResponseTopic { topic_id: request.topic_data[0].topic_id, partition_responses, ..Default::default() };
+        Some(ProduceResponse { responses: vec![topic], ..Default::default() })
+    });
+    ok(&from.node, &["produce", "t"], b"3\n");
+    asked.recv_timeout(LONG).unwrap();
+    from.set_cut(true);
+    go_on.send(()).unwrap();
+    drop(asked);
+    mirror.says("the source is waited for");
+    from.set_cut(false);
+    assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
+    ok(&to.node, &words, b"");
+    check(&to.node, &["consume", "t", "-e"], "1\n2\n1\n2\n3\n");
+}
+
+#[test]
+fn a_target_that_is_hidden_for_a_while_is_not_deleted() {
+    let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let (from, to) = (Node::start(), Node::start_with(&settings));
+    ok(&from, &["produce", "t"], b"1\n");
+    let mut mirror = Follower::start(from.address(), &to);
+    until_it_has(&to, "t", "1\n");
+    ok(&to, &["acl", "add", "all", "--user", "*", "-t", "t", "--deny"], b"");
+    // The checkpoint that takes it in has looked at the other one before.
+    for topic in ["a", "b"] {
+        ok(&from, &["topic", "create", topic], b"");
+        assert_eq!(mirror.says.next().unwrap(), format!("klog: new in the source: {topic}"));
+    }
+}
+
+#[test]
+fn a_mirror_that_follows_outlives_a_topic_that_grows_while_it_is_taken_in() {
+    let (from, to) = (Watched::start(), Node::start());
+    ok(&from.node, &["produce", "t"], b"1\n");
+    from.before(ApiKey::OffsetCommit, |_, node| node(&["topic", "grow", "t", "+1"]));
+    let _mirror = Follower::start(&from.address, &to);
+    until_it_has(&to, "t", "1\n");
+    ok(&from.node, &["produce", "t", "-p", "1"], b"2\n");
+    until("it is mirrored", LONG, || (klog(&to, &["consume", "t", "-e", "-p", "1"], b"").stdout == b"2\n").then_some(()));
+}
+
+/// Its positions are noted for the one before, so the next run would copy everything again.
+#[test]
+fn a_mirror_that_follows_does_not_go_on_with_another_cluster() {
+    let (from, to) = (Node::start(), Watched::start());
+    ok(&from, &["produce", "t"], b"1\n");
+    let mut mirror = Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &to.address, "--follow"]));
+    until_it_has(&to.node, "t", "1\n");
+    to.answers::<MetadataRequest>(MetadataResponse { cluster_id: Some("another".to_owned()), ..Default::default() });
+    ok(&from, &["topic", "create", "new"], b"");
+    mirror.says("another cluster has taken the target's place");
 }

@@ -71,6 +71,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         from,
         to,
         name: text(matches, "name").map_or_else(name, str::to_owned),
+        target_id: target.id.clone(),
         groups: patterns(&texts(matches, "groups"))?,
         replicas: number(matches, "replicas")?,
         follows: matches.get_flag("follow"),
@@ -130,6 +131,8 @@ struct Mirror {
     to: Session,
     /// The group of its positions in the source.
     name: String,
+    /// The cluster of which they are true.
+    target_id: Option<String>,
     groups: Vec<(String, regex::Regex)>,
     /// Of topics that are made in the target.
     replicas: Option<i16>,
@@ -221,7 +224,8 @@ impl Mirror {
         for (topic, found) in topics.iter().zip(self.from.wait(try_together(topics.iter().map(ask)))?) {
             match found {
                 None => drop(gone.insert(topic.name.clone())),
-                Some(found) => tps.extend(found),
+                // Those that were added since are not in the target yet.
+                Some(found) => tps.extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some())),
             }
         }
         tps.retain(|tp| !read.contains(tp));
@@ -302,6 +306,10 @@ impl Mirror {
             return Ok(());
         }
         let target = self.to.wait(self.to.client.metadata(Topics::All))?;
+        if target.id != self.target_id {
+            // Positions would be noted for the one before, and the next run would copy everything again.
+            return Err(Failure::failed("other_cluster", "another cluster has taken the target's place").hint(FROM_ITS_START).into());
+        }
         let topics = self.make_all(topics, &target)?;
         if topics.is_empty() {
             return Ok(());
@@ -335,11 +343,7 @@ impl Mirror {
         let pumped = loop {
             let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
             let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
-            // Or each try to get past the failure would store again what came since the last commit.
-            let pumped = pumped.map_err(|error| match (self.commit(&relay.salvage()), exit::explain(&error)) {
-                (Ok(_), failure) if [TARGET_CUT, TARGET_LOST].contains(&failure.code) => failure.hint(FROM_ITS_START).into(),
-                _ => error,
-            })?;
+            let pumped = pumped.map_err(|error| self.give_up(&mut relay, error, &stop))?;
             let checked = self.checkpoint(&mut relay, &mut settled, &mut moved, later.filter(|_| pumped == Pumped::Time));
             match checked {
                 // Records go on for as long as they can, and the next checkpoint makes up for this one.
@@ -364,6 +368,33 @@ impl Mirror {
         if cut.is_none() && self.refused.borrow().is_empty() { Ok(()) } else { Err(Silent(FAILED).into()) }
     }
 
+    /// Notes how far it came, or each try to get past the failure would store again what came since the last commit.
+    fn give_up(&self, relay: &mut Relay<'_>, error: anyhow::Error, stop: &Stop) -> anyhow::Error {
+        let (salvaged, failure) = (relay.salvage(), exit::explain(&error));
+        let mut noted = self.commit(&salvaged);
+        if failure.code != TARGET_CUT {
+            return if failure.code == TARGET_LOST { failure.hint(FROM_ITS_START).into() } else { error };
+        }
+        // Nothing but this note tells the next run of the loss.
+        let is_worth_a_try = |noted: &anyhow::Result<_>| {
+            self.follows && !stop.asked() && noted.as_ref().is_err_and(|error| error.downcast_ref().is_some_and(ClientError::is_retriable))
+        };
+        if is_worth_a_try(&noted) {
+            self.talk.warn(format!("{failure}; the source is waited for, to note that"));
+        }
+        while is_worth_a_try(&noted) {
+            self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX).await });
+            noted = self.commit(&salvaged);
+        }
+        match noted {
+            Ok(_) => failure.hint(FROM_ITS_START).into(),
+            Err(error) => {
+                let reset = format!("klog group reset -b FROM {} -t TOPIC:PARTITION --to earliest", self.name);
+                failure.hint(format!("that could not be noted ({error:#}): the next run leaves them out, unless after {reset}")).into()
+            }
+        }
+    }
+
     /// Notes what is settled, lets go of topics that are gone, moves groups and, with `later`, takes new topics in.
     fn checkpoint(
         &self,
@@ -373,10 +404,10 @@ impl Mirror {
         later: Option<Later<'_>>,
     ) -> anyhow::Result<()> {
         const DELETED: &str = "deleted in the source";
-        const LOST: &str = "deleted or made again in the target, and mirrored anew";
+        const LOST: &str = "deleted or made again in the target, and to be mirrored anew";
         let lost = |topic: &TopicName| target_lost(topic).hint(FROM_ITS_START);
         relay.forget_left();
-        relay.look_at_targets();
+        relay.look_at_targets(place::ASIDE_MAX);
         let gone = relay.take_gone();
         let before = relay.partitions();
         self.leave(relay, settled, &gone, DELETED, deleted)?;

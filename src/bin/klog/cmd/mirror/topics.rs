@@ -46,6 +46,8 @@ impl Mirror {
         let topics = self.for_all(Side::Target, topics, async |topic, new| self.make(topic, new, target.topics.get(&topic.name)).await)?;
         let made: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
         self.forget_settings(|name| made.contains(name));
+        // Who follows may have been refused them before.
+        self.refused.borrow_mut().retain(|what, _| !matches!(what, Missing::Topic(name) if made.contains(name)));
         self.settings.borrow_mut().extend(topics.iter().map(|(topic, new)| (topic.name.clone(), new.configs.clone())));
         Ok(topics.into_iter().map(|(topic, _)| topic).collect())
     }

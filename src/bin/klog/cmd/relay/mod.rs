@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use klog::client::{
-    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, Event, Fetched, GroupMetadata, Header, NO_TIME, NewRecord,
-    Position, Producer, TopicWriter, Topics,
+    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, ErrorCode, Event, Fetched, GroupMetadata, Header, NO_TIME,
+    NewRecord, Position, Producer, TopicWriter, Topics,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
@@ -88,6 +88,8 @@ pub struct Relay<'a> {
     writers: BTreeMap<TopicName, (TopicWriter, Route)>,
     /// The target of each source, and which topic of that name it was when the source was taken in, where brokers say it.
     targets: BTreeMap<TopicName, (TopicName, Option<TopicId>)>,
+    /// Sources of whose target a broker has said that there is none.
+    without_target: BTreeSet<TopicName>,
     ledger: Arc<Mutex<Ledger>>,
     /// What is read, and where that ends, where it does.
     ends: BTreeMap<TopicPartition, Option<Offset>>,
@@ -128,6 +130,7 @@ impl<'a> Relay<'a> {
             producer,
             writers: BTreeMap::new(),
             targets: BTreeMap::new(),
+            without_target: BTreeSet::new(),
             ledger,
             ends: BTreeMap::new(),
             open: BTreeSet::new(),
@@ -308,23 +311,28 @@ impl<'a> Relay<'a> {
         std::mem::take(&mut self.gone)
     }
 
-    /// Asks whether the targets are still there: nothing else would tell it of one that gets no records. Where no broker says it soon, what
-    /// is known stays.
-    pub fn look_at_targets(&self) {
+    /// Asks whether the targets are still there: nothing else would tell it of one that gets no records. Where no broker says it `within`
+    /// that time, what is known stays.
+    pub fn look_at_targets(&mut self, within: Duration) {
         let names: Vec<TopicName> = self.targets.values().map(|(name, _)| name.clone()).collect();
-        drop(self.to.wait(async { tokio::time::timeout(place::ASIDE_MAX, self.to.client.metadata(Topics::Named(&names))).await }));
+        let asked = async { tokio::time::timeout(within, self.to.client.metadata(Topics::Named(&names))).await };
+        let Ok(Ok(now)) = self.to.wait(asked) else { return };
+        // One that we may not see for a while is missing, too, and has all that it had.
+        let is_deleted = |name: &TopicName| now.failed.get(name.as_str()) == Some(&ErrorCode::UnknownTopicOrPartition);
+        let deleted = self.targets.iter().filter(|(_, (name, id))| id.is_some() && is_deleted(name));
+        self.without_target.extend(deleted.map(|(source, _)| source.clone()));
     }
 
     /// Topics that are read, and whose target is known to be deleted: one that is made again lacks what the one before has got.
     pub fn with_lost_target(&self) -> BTreeSet<TopicName> {
         let read: BTreeSet<&TopicName> = self.ends.keys().map(|tp| &tp.topic).collect();
-        // One that is missing may be one of which a broker has not heard yet. Who follows loses nothing by looking again later.
-        let is_there = |source| self.targets.get(source).is_some_and(|(name, _)| self.to.client.cluster().topics.contains_key(name));
-        read.into_iter().filter(|source| self.has_lost_target(source) && (self.follows || is_there(*source))).cloned().collect()
+        // A broker may not have heard yet of one that was just made. Who follows loses nothing by believing it.
+        let is_lost = |source: &&TopicName| self.has_remade_target(source) || self.follows && self.without_target.contains(*source);
+        read.into_iter().filter(is_lost).cloned().collect()
     }
 
-    fn has_lost_target(&self, source: &TopicName) -> bool {
-        self.targets.get(source).is_some_and(|(name, id)| id.is_some() && self.to.client.cluster().topic_id(name) != *id)
+    fn has_remade_target(&self, source: &TopicName) -> bool {
+        self.targets.get(source).is_some_and(|(name, id)| self.to.client.cluster().is_remade(name, *id))
     }
 
     fn target(&self, source: &TopicName) -> Option<TopicId> {
@@ -353,6 +361,7 @@ impl<'a> Relay<'a> {
             if let Some((target, _)) = self.targets.remove(&tp.topic) {
                 ledger.failures.remove(&target);
             }
+            self.without_target.remove(&tp.topic);
             self.retention.forget(&tp.topic);
         }
         ledger.cut.retain(|source| !left.contains(source));
@@ -371,14 +380,21 @@ impl<'a> Relay<'a> {
     }
 
     /// Fails where a record was not stored. Who follows goes on where the target is gone: all of its records will come again.
-    fn check(&self) -> Result<(), Failure> {
+    fn check(&mut self) -> Result<(), Failure> {
+        if lock(&self.ledger).failures.keys().any(|target| !self.is_lost(target)) {
+            self.look_at_targets(LEADERLESS_MAX);
+        }
         let mut ledger = lock(&self.ledger);
-        let is_lost = |target: &TopicName| self.targets.iter().any(|(source, (name, _))| name == target && self.has_lost_target(source));
-        match ledger.failures.extract_if(.., |target, _| !(self.follows && is_lost(target))).next() {
-            Some((target, _)) if is_lost(&target) => Err(target_lost(&target)),
+        match ledger.failures.extract_if(.., |target, _| !(self.follows && self.is_lost(target))).next() {
+            Some((target, _)) if self.is_lost(&target) => Err(target_lost(&target)),
             Some((_, failure)) => Err(failure),
             None => Ok(()),
         }
+    }
+
+    fn is_lost(&self, target: &TopicName) -> bool {
+        let mut sources = self.targets.iter().filter(|(_, (name, _))| name == target).map(|(source, _)| source);
+        sources.any(|source| self.without_target.contains(source) || self.has_remade_target(source))
     }
 
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition

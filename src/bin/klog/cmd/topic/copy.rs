@@ -142,7 +142,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     };
     progress.clear();
-    relay.look_at_targets();
+    relay.look_at_targets(place::ASIDE_MAX);
     if !relay.with_lost_target().is_empty() {
         return Err(target_lost(&to).into());
     }
