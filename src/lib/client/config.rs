@@ -92,6 +92,8 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// `enable.idempotence`: no batch is stored twice, and order holds through retries. Only with acks=all.
     pub idempotence: bool,
+    /// It was turned off by its own property, and does not come back with acks=all.
+    pub idempotence_refused: bool,
     /// `compression.type`, with `:level`, or `compression.gzip.level` and `compression.zstd.level`.
     pub compression: Codec,
     /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
@@ -240,6 +242,7 @@ impl Default for ProducerConfig {
         ProducerConfig {
             acks: Acks::All,
             idempotence: true,
+            idempotence_refused: false,
             compression: Codec::None,
             batch_bytes: 512 << 10,
             linger: None,
@@ -341,16 +344,14 @@ pub const PROPERTIES: &[Property] = &[
         key: "acks",
         expects: "0, 1 or all",
         apply: |c, v| {
-            let acks = match v {
+            c.producer.acks = match v {
                 "0" => Acks::None,
                 "1" => Acks::Leader,
                 "all" | "-1" => Acks::All,
                 _ => return None,
             };
             // As Kafka's producer does where idempotence was not asked for: weaker acks turn it off, for as long as they hold.
-            if acks != c.producer.acks {
-                (c.producer.acks, c.producer.idempotence) = (acks, acks == Acks::All);
-            }
+            c.producer.idempotence = c.producer.acks == Acks::All && !c.producer.idempotence_refused;
             Some(())
         },
     },
@@ -423,6 +424,7 @@ pub const PROPERTIES: &[Property] = &[
         expects: "true or false; true needs acks=all",
         apply: |c, v| {
             let wanted = switch(v)?;
+            c.producer.idempotence_refused = !wanted;
             put(&mut c.producer.idempotence, (!wanted || c.producer.acks == Acks::All).then_some(wanted))
         },
     },
@@ -671,10 +673,10 @@ mod tests {
 
     #[test]
     fn idempotence_comes_back_with_acks_unless_it_was_turned_off() {
-        for (key, value, comes_back) in [("acks", "1", true), ("enable.idempotence", "false", false)] {
-            let mut config = check(key, value).expect("known");
-            config.set("acks", "all").expect("known");
-            assert_eq!(config.producer.idempotence, comes_back, "{key}");
+        for (wanted, comes_back) in [("true", true), ("false", false)] {
+            let mut config = check("enable.idempotence", wanted).expect("known");
+            ["1", "all"].into_iter().for_each(|acks| config.set("acks", acks).expect("known"));
+            assert_eq!(config.producer.idempotence, comes_back, "{wanted}");
         }
     }
 

@@ -17,8 +17,6 @@ use crate::wire::api::k55_describe_quorum::{DescribeQuorumRequest, RequestPartit
 
 /// How long a node may take to answer before it counts as silent.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The same for an answer that nobody has asked for.
-const GLANCE: Duration = Duration::from_millis(500);
 /// The topic under which the quorum's log is described.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Bytes of a block, as the file system counts them.
@@ -114,15 +112,15 @@ impl Status {
 }
 
 /// The topics, in order of name, that have a partition with a replica on one of `gone` and none on a node that runs. Nothing where no node
-/// says it at once: who has just killed one may be measuring.
+/// says it within a second; one that has lost its controller waits some of that for the next.
 pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
     let running: Vec<&NodeState> = state.nodes.iter().filter(|node| node.state() == State::Running).collect();
     let asked = async {
         let node = running.iter().find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
-        let connection = probe::connect(&Address::of(node).at, GLANCE).await.ok()?;
+        let connection = probe::connect(&Address::of(node).at, PATIENCE).await.ok()?;
         connection.call(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await.ok()
     };
-    let Ok(Some(metadata)) = tokio::time::timeout(GLANCE, asked).await else { return Vec::new() };
+    let Ok(Some(metadata)) = tokio::time::timeout(PATIENCE, asked).await else { return Vec::new() };
     let is_gone = |replica: &i32| gone.iter().any(|id| id.get() == *replica);
     let serves = |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
     let is_stranded = |replicas: &[i32]| replicas.iter().any(is_gone) && !replicas.iter().any(serves);

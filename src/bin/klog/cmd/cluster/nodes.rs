@@ -56,8 +56,8 @@ fn tell_stranded(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let Some(first) = topics.first() else { return Ok(()) };
     let more = if topics.len() == 1 { String::new() } else { format!(" and of {}", count_of(topics.len() as u64 - 1, "other topic")) };
     talk.note(format!(
-        "partitions of '{first}'{more} have no replica on a node that runs, and cannot be used until one is back; \
-         klog topic replicas gives a topic more of them then"
+        "partitions of '{first}'{more} have no replica on a node that runs: they cannot be used until one is back \
+         (topics have one replica unless -r or default.replication.factor says more)"
     ));
     Ok(())
 }

@@ -44,7 +44,7 @@ const REFUSED_LOOKS: u32 = 3;
 /// Reads all input and stores it.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let options = Options::read(matches, talk.json)?;
-    // A flag counts more than -X too, which must not be refused for what the profile says of the same.
+    // Flags are set before -X as well as after it: whether enable.idempotence=true can be had depends on --acks, not on the profile's.
     let mut needs: Vec<(&str, &str)> = options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
     needs.extend(TRANSACTIONS_NEED.iter().filter(|_| options.txn.is_some()));
     let mut target = session::config_with(matches, talk, Own { defaults: DEFAULTS, needs: &needs })?;
