@@ -36,6 +36,12 @@ pub struct Windows {
     pub ms: u64,
 }
 
+impl Windows {
+    fn all_ms(self) -> u64 {
+        self.count.saturating_mul(self.ms)
+    }
+}
+
 /// Who shares a quota: a user, a client id, both together, or an address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Account {
@@ -146,7 +152,7 @@ impl Ledger {
     /// Takes partitions out of a client's store, and gives the milliseconds until that is not empty.
     fn draw(&mut self, now: Tick, who: Who<'_>, partitions: f64) -> u64 {
         let Some((account, quota)) = self.quota_of(QuotaKey::ControllerMutationRate, who) else { return 0 };
-        let (rate, most) = (quota.get() / 1000.0, quota.get() * (self.windows.count * self.windows.ms) as f64 / 1000.0);
+        let (rate, most) = (quota.get() / 1000.0, quota.get() * self.windows.all_ms() as f64 / 1000.0);
         let used = self.account(now, account);
         let before = used.store.as_ref().map_or(most, |store| store.left + now.ms_since(store.at) as f64 * rate);
         let left = before.min(most) - partitions;
@@ -157,7 +163,7 @@ impl Ledger {
 
     /// The time that a rate is taken over at least, in milliseconds.
     fn span_ms(&self) -> u64 {
-        self.windows.count.saturating_sub(1).max(1) * self.windows.ms
+        self.windows.count.saturating_sub(1).max(1).saturating_mul(self.windows.ms)
     }
 
     fn spend_of(&mut self, now: Tick, account: Account, per_second: f64, amount: f64) -> u64 {
@@ -179,7 +185,7 @@ impl Ledger {
     /// An account; those of clients that were not here for all windows go when there are many, and whenever so much time has passed.
     fn account(&mut self, now: Tick, account: Account) -> &mut Used {
         let windows = self.windows;
-        if self.swept_at <= self.used.len() || windows.count * windows.ms <= now.ms_since(self.swept) {
+        if self.swept_at <= self.used.len() || windows.all_ms() <= now.ms_since(self.swept) {
             self.swept = now;
             self.used.retain(|_, used| {
                 used.forget(now, windows);
@@ -209,7 +215,7 @@ struct Store {
 
 impl Used {
     fn forget(&mut self, now: Tick, windows: Windows) {
-        while self.samples.front().is_some_and(|(at, _)| windows.count * windows.ms <= now.ms_since(*at)) {
+        while self.samples.front().is_some_and(|(at, _)| windows.all_ms() <= now.ms_since(*at)) {
             self.samples.pop_front();
         }
     }
@@ -327,6 +333,15 @@ mod tests {
         assert_eq!(ledger.taken(at(10_100), 5.0, 0.0), 100);
         assert_eq!(ledger.taken(at(10_100), 6.0, 0.0), 0, "another rate holds at once");
         assert_eq!(ledger.taken(at(10_200), 5.0, 0.0), 0);
+    }
+
+    #[test]
+    fn windows_may_be_as_long_as_settings_allow() {
+        let most = u64::from(i32::MAX.unsigned_abs());
+        let mut ledger = ledger(&["client-id:* producer_byte_rate=1000 controller_mutation_rate=1"]);
+        ledger.windows = Windows { count: most, ms: most * 1000 };
+        assert_eq!([0, 1].map(|ms| ledger.spend(at(ms), WRITE, ALICE, 1e9)), [0, 0]);
+        assert_eq!(ledger.refund(at(2), ALICE, 1), 0);
     }
 
     #[test]

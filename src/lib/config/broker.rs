@@ -7,6 +7,7 @@ use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
+use crate::types::limits;
 
 /// What klog sets otherwise than Kafka does, as if it stood in the node's own file: a group that one developer starts must not wait for more
 /// members, and the quorum's leader says that it is there ten times as often as Kafka's voters ask, so a silent one is missed sooner.
@@ -260,7 +261,7 @@ impl BrokerConfig {
                 .filter(|rate| *rate < i32::MAX.unsigned_abs()),
             quota_windows_count: ms("quota.window.num"),
             quota_window_ms: ms("quota.window.size.seconds").saturating_mul(1000),
-            fetch_bytes_max: count("fetch.max.bytes"),
+            fetch_bytes_max: count("fetch.max.bytes").min(limits::FETCH_BYTES_MAX),
             fetch_sessions_max: count("max.incremental.fetch.session.cache.slots"),
             request_partitions_max: count("max.request.partition.size.limit"),
             retention_check_ms: ms("log.retention.check.interval.ms"),
@@ -376,13 +377,21 @@ mod tests {
         assert_eq!((config.num_partitions, config.group_initial_rebalance_delay_ms, config.connections_idle_ms_max), (7, 30, None));
     }
 
+    fn read(set: &[&str]) -> BrokerConfig {
+        let (none, mut fixed) = (Settings::new(), Settings::new());
+        set.iter().for_each(|text| crate::config::set(&mut fixed, text).expect("a setting"));
+        BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
+    }
+
+    /// A follower would drop the connection and ask for the same again.
+    #[test]
+    fn no_answer_is_longer_than_a_follower_takes() {
+        assert!(read(&["fetch.max.bytes=2147483647"]).fetch_bytes_max < limits::ANSWER_BYTES_MAX);
+    }
+
     #[test]
     fn an_idle_node_neither_spins_nor_is_fenced() {
-        let read = |set: &[&str]| {
-            let (none, mut fixed) = (Settings::new(), Settings::new());
-            set.iter().for_each(|text| crate::config::set(&mut fixed, text).expect("a setting"));
-            BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
-        };
+        assert!(crate::config::set(&mut Settings::new(), "broker.session.timeout.ms=10").is_err());
         let eager = read(&["replica.fetch.min.bytes=0", "replica.fetch.wait.max.ms=0", "broker.heartbeat.interval.ms=0"]);
         assert_eq!((eager.replica_fetch_bytes_min, eager.replica_fetch_wait_ms, eager.broker_heartbeat_ms), (1, 10, 10));
         assert_eq!(read(&["broker.heartbeat.interval.ms=12000"]).broker_heartbeat_ms, 3000);

@@ -48,6 +48,9 @@ pub const UNCOMPRESSED_BYTES_MAX: usize = 1 << 30;
 pub const REQUESTS_QUEUED_MAX: usize = 64;
 /// The largest answer that a client takes, in bytes.
 pub const ANSWER_BYTES_MAX: usize = 1 << 30;
+/// The most records that a fetch asks for or gets, in bytes, whatever `fetch.max.bytes` says. The rest of [`ANSWER_BYTES_MAX`] is for what
+/// stands around them, and for a first batch, which comes whole.
+pub const FETCH_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
 /// The longest answer that tells a broker's versions, in bytes: the first one over any connection.
 pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// What a client sets aside for an answer before its bytes arrive.

@@ -50,6 +50,8 @@ const FOLDER: &str = "klog-quorum";
 pub(super) const PANICKED: &str = "a part of it panicked, as told above";
 /// How many heartbeats of the quorum's leader may be lost before it is taken for gone.
 const HEARTBEATS_PER_TIMEOUT: u32 = 5;
+/// Half a second, however long the timeout is: a node that starts waits for a heartbeat to learn who leads.
+const HEARTBEAT_TICKS_MAX: u32 = 25;
 
 /// Whether the data folder holds this node's part of the metadata log.
 pub fn has_log(data: &Path) -> bool {
@@ -99,7 +101,7 @@ impl QuorumHandle {
             me: config.node_id,
             voters,
             election_ticks,
-            heartbeat_ticks: election_ticks / HEARTBEATS_PER_TIMEOUT,
+            heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
             seed: u64::from_le_bytes(seed),
         };
         let quorum = Quorum::open(disk, quorum)?;

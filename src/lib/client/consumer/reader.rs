@@ -18,7 +18,7 @@ use super::{Event, Fetched, Position};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{Admin, Client, ClientError, ConsumerConfig, Isolation, Lane, OffsetReset, OffsetSpec, Target, backoff};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid, WallMs};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid, WallMs, limits};
 use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
@@ -524,7 +524,7 @@ fn request(config: &ConsumerConfig, asked: Asked) -> FetchRequest {
     FetchRequest {
         max_wait_ms: i32::try_from(config.fetch_wait_max.as_millis()).unwrap_or(i32::MAX),
         min_bytes: config.fetch_bytes_min,
-        max_bytes: config.fetch_bytes_max,
+        max_bytes: config.fetch_bytes_max.min(i32::try_from(limits::FETCH_BYTES_MAX).unwrap_or(i32::MAX)),
         isolation_level: config.isolation.wire(),
         session_id: asked.session_id,
         session_epoch: asked.session_epoch,
