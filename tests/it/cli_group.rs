@@ -343,6 +343,8 @@ fn a_mirror_takes_a_profile_for_each_side() {
     let mut mirror = Command::new(env!("CARGO_BIN_EXE_klog"));
     mirror.args(["mirror", from.address(), "secured"]).env("XDG_CONFIG_HOME", place.path()).env("KLOG_SASL_PASSWORD", "another");
     assert!(mirror.status().unwrap().success());
+    klog(&["profile", "set", "secured", "-X", "sasl.jaas.config=module required username=admin password=secret;"]);
+    assert!(mirror.status().unwrap().success());
     assert_eq!(klog(&["--profile", "secured", "consume", "t", "-e"]), "a\n");
     // The current profile's login is for its own brokers.
     klog(&["profile", "use", "secured"]);

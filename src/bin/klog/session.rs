@@ -253,7 +253,8 @@ pub fn config_of_side(matches: &ArgMatches, talk: Talk, flag: &str, own: Own<'_>
     // What would count with -b is no help for one side.
     let named = Named { left_out: None, ..named };
     // There is one variable for both sides: it is no password of one that has its own.
-    let password = password().filter(|_| profile.is_none_or(|profile| !profile.properties.contains_key("sasl.password")));
+    let has_own = |profile: &Profile| ["sasl.password", "sasl.jaas.config"].iter().any(|key| profile.properties.contains_key(*key));
+    let password = password().filter(|_| !profile.is_some_and(has_own));
     configure(matches, talk, Given { own, profile, password, ..Given::default() }, named)
 }
 

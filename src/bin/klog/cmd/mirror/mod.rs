@@ -390,7 +390,7 @@ impl Mirror {
             Ok(_) => failure.hint(FROM_ITS_START).into(),
             Err(error) => {
                 let reset = format!("klog group reset -b FROM {} -t TOPIC:PARTITION --to earliest", self.name);
-                failure.hint(format!("that could not be noted ({error:#}): the next run leaves them out, unless after {reset}")).into()
+                failure.hint(format!("that could not be noted ({error:#}); the next run leaves them out without {reset}")).into()
             }
         }
     }

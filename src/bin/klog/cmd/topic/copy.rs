@@ -55,7 +55,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
     // A signal must not come between making the target and noting whose it is: no later run would go on.
     let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
-    // Nor must a transactional id that is refused.
+    // Nor is the target made where the transactional id is refused.
     let early_relay = early_stop.as_ref().map(|_| Relay::new(&session, &session, txn, talk)).transpose()?;
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
