@@ -90,10 +90,8 @@ pub enum Codec {
 pub struct ProducerConfig {
     /// `acks`.
     pub acks: Acks,
-    /// `enable.idempotence`: no batch is stored twice, and order holds through retries. Only with acks=all.
+    /// `enable.idempotence`: no batch is stored twice, and order holds through retries. See [`ProducerConfig::is_idempotent`].
     pub idempotence: bool,
-    /// It was turned off by its own property, and does not come back with acks=all.
-    pub idempotence_refused: bool,
     /// `compression.type`, with `:level`, or `compression.gzip.level` and `compression.zstd.level`.
     pub compression: Codec,
     /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
@@ -237,12 +235,18 @@ impl Default for ClientConfig {
     }
 }
 
+impl ProducerConfig {
+    /// Whether idempotence is in force: acks other than all turn it off, as with Kafka's producer where it was not asked for.
+    pub fn is_idempotent(&self) -> bool {
+        self.idempotence && self.acks == Acks::All
+    }
+}
+
 impl Default for ProducerConfig {
     fn default() -> Self {
         ProducerConfig {
             acks: Acks::All,
             idempotence: true,
-            idempotence_refused: false,
             compression: Codec::None,
             batch_bytes: 512 << 10,
             linger: None,
@@ -350,8 +354,6 @@ pub const PROPERTIES: &[Property] = &[
                 "all" | "-1" => Acks::All,
                 _ => return None,
             };
-            // As Kafka's producer does where idempotence was not asked for: weaker acks turn it off, for as long as they hold.
-            c.producer.idempotence = c.producer.acks == Acks::All && !c.producer.idempotence_refused;
             Some(())
         },
     },
@@ -424,7 +426,6 @@ pub const PROPERTIES: &[Property] = &[
         expects: "true or false; true needs acks=all",
         apply: |c, v| {
             let wanted = switch(v)?;
-            c.producer.idempotence_refused = !wanted;
             put(&mut c.producer.idempotence, (!wanted || c.producer.acks == Acks::All).then_some(wanted))
         },
     },
@@ -653,7 +654,7 @@ mod tests {
     fn properties_by_kafkas_names() {
         assert_eq!(check("linger.ms", "20").expect("known").producer.linger, Some(Duration::from_millis(20)));
         assert_eq!(check("compression.type", "zstd:19").expect("known").producer.compression, Codec::Zstd(Some(19)));
-        assert!(!check("acks", "1").expect("known").producer.idempotence);
+        assert!(!check("acks", "1").expect("known").producer.is_idempotent());
         let day = OffsetReset::ByDuration(Duration::from_secs(86_400));
         assert_eq!(check("auto.offset.reset", "by_duration:P1D").expect("known").consumer.offset_reset, day);
         let java = check("partition.assignment.strategy", "org.apache.kafka.clients.consumer.StickyAssignor, range");
@@ -676,7 +677,7 @@ mod tests {
         for (wanted, comes_back) in [("true", true), ("false", false)] {
             let mut config = check("enable.idempotence", wanted).expect("known");
             ["1", "all"].into_iter().for_each(|acks| config.set("acks", acks).expect("known"));
-            assert_eq!(config.producer.idempotence, comes_back, "{wanted}");
+            assert_eq!(config.producer.is_idempotent(), comes_back, "{wanted}");
         }
     }
 

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 pub use partitioner::Partitioner;
 
 use super::error::partitions_text;
-use super::{Acks, Client, ClientError, CommittedOffset, GroupMetadata, lock};
+use super::{Client, ClientError, CommittedOffset, GroupMetadata, lock};
 use crate::types::{Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
@@ -162,7 +162,7 @@ impl Producer {
         on_delivery: impl FnMut(&Deliveries) + Send + 'static,
     ) -> Result<Producer, ClientError> {
         let config = &client.config().producer;
-        if config.acks != Acks::All || !config.idempotence {
+        if !config.is_idempotent() {
             return Err(ClientError::Usage("transactions need acks=all and enable.idempotence=true"));
         }
         let transactions = Transactions::open(client, transactional_id).await?;

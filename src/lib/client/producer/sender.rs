@@ -136,7 +136,7 @@ impl Sender {
     pub(super) fn new(client: Client, accumulator: Arc<Accumulator>, tell: Tell, transactions: Option<Arc<Transactions>>) -> Sender {
         let identity = match transactions.as_ref().and_then(|transactions| transactions.renewed()) {
             Some(identity) => IdentityState::Is(identity),
-            None if accumulator.config.idempotence => IdentityState::Wanted,
+            None if accumulator.config.is_idempotent() => IdentityState::Wanted,
             None => IdentityState::None,
         };
         Sender {

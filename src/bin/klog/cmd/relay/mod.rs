@@ -436,7 +436,7 @@ impl<'a> Relay<'a> {
     /// After a failure: waits for what is under way, and gives how far partitions are stored, as [`Relay::settle`] does; not without
     /// idempotence, for then records behind a refused one may be stored. Those whose target has lost records are at their start.
     pub fn salvage(&mut self) -> BTreeMap<TopicPartition, (Offset, Trail)> {
-        let is_gapless = self.to.client.config().producer.idempotence && self.to.wait(self.producer.flush()).is_ok();
+        let is_gapless = self.to.client.config().producer.is_idempotent() && self.to.wait(self.producer.flush()).is_ok();
         let ledger = lock(&self.ledger);
         let came_to = |tp: &TopicPartition| Some((tp.clone(), self.settled(&ledger, tp, ledger.trails.get(tp)?.source_end()?)));
         let anew = ledger.cut.iter().map(|tp| (tp.clone(), (Offset::ZERO, Trail::default())));

@@ -206,3 +206,11 @@ fn what_comes_before_a_damaged_batch_is_read() {
     reader.on_fetched(broker, wanted, Ok(answer([damaged, batch(3)].concat())));
     assert!(matches!(reader.board.take(), Some(Event::Failed { error: ClientError::CorruptRecords { offset: 2, .. }, .. })));
 }
+
+/// The connection would be dropped, and the same asked for again.
+#[test]
+fn no_more_is_asked_for_than_an_answer_may_have() {
+    let config = ConsumerConfig { fetch_bytes_max: i32::MAX, ..ConsumerConfig::default() };
+    let asked = request(&config, Session::default().ask(std::iter::empty())).max_bytes;
+    assert!(usize::try_from(asked).is_ok_and(|asked| asked < limits::ANSWER_BYTES_MAX));
+}
