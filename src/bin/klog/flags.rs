@@ -19,6 +19,11 @@ pub fn names<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {
     texts(matches, name).into_iter().filter(|name| named.insert(*name)).collect()
 }
 
+/// What `-X` says last of a client property.
+pub fn property<'a>(matches: &'a ArgMatches, key: &str) -> Option<&'a str> {
+    texts(matches, "property").into_iter().rev().find_map(|property| property.strip_prefix(key)?.strip_prefix('='))
+}
+
 /// A flag's value.
 pub fn text<'a>(matches: &'a ArgMatches, name: &str) -> Option<&'a str> {
     matches.get_one::<String>(name).map(String::as_str)

@@ -18,7 +18,7 @@ use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
 use crate::exit::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
-use crate::flags::{text, texts};
+use crate::flags::{property, text, texts};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
 
@@ -214,9 +214,10 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
     let profiles = Profiles::read()?;
     let picked = profiles.pick(typed_profile(matches))?;
     let file = ClientFile::read(matches, talk)?;
-    let given = file.brokers_unless(typed_brokers(matches));
+    let on_line = typed_brokers(matches);
+    let given = file.brokers_unless(on_line);
     // Either may have a password, which the brokers of the other are not to see.
-    if let (None, Some((brokers, path)), Some(Picked { name, profile, typed: true })) = (typed_brokers(matches), given, picked)
+    if let (None, Some((brokers, path)), Some(Picked { name, profile, typed: true })) = (on_line, given, picked)
         && !is_of(brokers, profile)
     {
         let failure = Failure::usage(format!("--profile {name} was given, but {path} names other brokers, {brokers}"));
@@ -227,15 +228,14 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
         Some(chosen) => chosen,
         None => (local(talk)?, None),
     };
-    advice::is_at(typed_brokers(matches).map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
+    advice::is_at(on_line.map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
     configure(matches, talk, Given { own, profile, password: password(), file }, named)
 }
 
 /// The brokers that the command line names itself, and by which flag.
 pub fn typed_brokers(matches: &ArgMatches) -> Option<(&str, &'static str)> {
-    let of_property = texts(matches, "property").into_iter().rev().find_map(|property| property.strip_prefix(BROKERS)?.strip_prefix('='));
-    let of_flag = matches.get_one::<String>("brokers").map(|brokers| (brokers.as_str(), "-b"));
-    of_property.map(|brokers| (brokers, "-X bootstrap.servers")).or(of_flag)
+    let of_property = property(matches, BROKERS).map(|brokers| (brokers, "-X bootstrap.servers"));
+    of_property.or_else(|| Some((text(matches, "brokers")?, "-b")))
 }
 
 /// One side of a verb that talks to two clusters, which `flag` names: a profile, which then counts for that side alone, or brokers.
@@ -244,6 +244,9 @@ pub fn config_of_side(matches: &ArgMatches, talk: Talk, flag: &str, own: Own<'_>
     if let Some(path) = client_file::typed(matches) {
         let failure = Failure::usage(format!("-F {path} would count for both clusters, and so would a password in it"));
         return Err(failure.hint("a profile for each side: klog profile set NAME -F FILE").into());
+    }
+    if property(matches, BROKERS).is_some() {
+        return Err(Failure::usage(format!("-X {BROKERS}: the brokers are named by {}", flag.to_uppercase())).into());
     }
     let profiles = Profiles::read()?;
     let (named, profile) = match profiles.profiles.get(place) {
@@ -260,7 +263,7 @@ pub fn config_of_side(matches: &ArgMatches, talk: Talk, flag: &str, own: Own<'_>
 
 /// Brokers that no profile is about: those of a cluster that klog itself started.
 pub fn config_of_own(matches: &ArgMatches, talk: Talk, brokers: &str, by: &str) -> anyhow::Result<Target> {
-    let given = Given { password: password(), file: ClientFile::read(matches, talk)?, ..Given::default() };
+    let given = Given { password: password(), ..Given::default() };
     configure(matches, talk, given, Named::new(brokers, By::Typed(by.to_owned())))
 }
 
@@ -302,10 +305,6 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         let Some((key, value)) = property.split_once('=') else {
             return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
         };
-        // Whose properties count was decided by `named`, so no others may be asked.
-        if key == BROKERS && !matches!(&named.by, By::Typed(flag) if flag.ends_with(BROKERS)) {
-            return Err(Failure::usage(format!("-X {key}: the brokers are named by {}", named.by)).into());
-        }
         client.set(key, value)?;
     }
     Ok(Target { client, named })

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 /// What Windows puts before a text (Unicode 16, section 23.8). It is no part of it, and nobody sees it.
-pub const BYTE_ORDER_MARK: char = '\u{feff}';
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Reads a file, as [`decode`] does.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {

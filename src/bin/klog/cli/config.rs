@@ -83,7 +83,8 @@ pub const PROFILE: Verb = Verb {
         Verb {
             name: "set",
             about: "Make a profile of -b, -F and -X, or change what they name",
-            more: "What the file of -F says is copied; where it names other brokers, the profile begins anew. Properties that klog does not have are named and not used, as with every verb; nor are \
+            more: "What the file of -F says is copied; where it names other brokers, the profile begins anew. \
+                   Properties that klog does not have are named and not used, as with every verb; nor are \
                    group.id, group.instance.id and enable.auto.commit, which are about another program.",
             examples: &[
                 ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "a profile, made or changed"),

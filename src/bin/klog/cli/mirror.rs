@@ -12,7 +12,8 @@ pub const VERB: Verb = Verb {
            it does not know are left out with a warning. A run \
            goes on where the last one to this target ended: its positions are those of a group in the source. A topic that the target \
            does not have any more, or that was made again there, is mirrored from its start, and so is a partition that has lost records \
-           there, behind those that it still has; a run that sees that ends, and the next one does it, but --follow goes on after a deleted topic. With --follow, one that is deleted in the source \
+           there, behind those that it still has. Where that happens during a run, the run ends and the next one does it; --follow ends \
+           for lost records only. With --follow, a topic that is deleted in the source \
            stays in the target, and a source that is away is waited for. Records that the source deletes before they are mirrored are \
            told. After a run that was killed, some records may come twice. A record that the target refuses ends the run, and the next \
            one goes on with it. A topic with message.timestamp.type=LogAppendTime gives records the time at which the target gets them.\n\n\

@@ -5,15 +5,13 @@ mod format;
 
 use std::borrow::Cow;
 
+use klog::config::text::BYTE_ORDER_MARK;
 use memchr::memchr;
 use memchr::memmem;
 
 pub use format::InputFormat;
 
 use super::jsonl;
-
-/// The byte order mark in UTF-8.
-const MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A record as it was given.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -128,7 +126,7 @@ impl Shape {
     pub fn unseen(&self, first: &[u8]) -> impl Iterator<Item = &'static str> {
         let is_lines = matches!(self, Shape::Delimited(Delimited { record: Delimiter::Byte(b'\n'), .. }));
         let is_wide = matches!(first, [0xff, 0xfe, _, 0, ..] | [0xfe, 0xff, 0, ..]) && (is_lines || matches!(self, Shape::JsonLines));
-        let is_marked = first.starts_with(MARK) && matches!(self, Shape::Delimited(_) | Shape::Format(_));
+        let is_marked = first.starts_with(BYTE_ORDER_MARK.as_bytes()) && matches!(self, Shape::Delimited(_) | Shape::Format(_));
         let has_returns = is_lines && memchr(b'\n', first).is_some_and(|at| first[..at].ends_with(b"\r"));
         let told = [
             is_wide.then_some("the input looks like UTF-16, and is taken as bytes: iconv -f UTF-16 -t UTF-8 makes lines of it"),
@@ -167,7 +165,7 @@ fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'
 fn step_json(input: &[u8], at_end: bool) -> Result<Step<'_>, BadInput> {
     let Some((line, consumed)) = piece(&Delimiter::Byte(b'\n'), input, at_end) else { return Ok(Step::More) };
     // RFC 8259, section 8.1. Any line may have been the first of a file.
-    let line = line.strip_prefix(MARK).unwrap_or(line);
+    let line = line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(line);
     if line.trim_ascii().is_empty() {
         return Ok(Step::Skip(consumed));
     }

@@ -68,7 +68,7 @@ fn split(line: &str) -> (&str, &str) {
 }
 
 fn unescaped(value: &str) -> String {
-    // `\uXXXX` is a unit of UTF-16, so a letter may take two of them.
+    // The four digits behind `\u` are a unit of UTF-16, so a letter may take two of them.
     let mut units = Vec::new();
     let mut letters = value.chars();
     while let Some(letter) = letters.next() {

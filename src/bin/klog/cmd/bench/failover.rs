@@ -66,8 +66,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if rounds == 0 || rate == 0 {
         return Err(Failure::usage("there is nothing to measure without rounds and records").into());
     }
-    if text(matches, "brokers").is_some() {
-        return Err(Failure::usage("-b: only nodes of a local cluster can be killed").hint("--name NAME says of which").into());
+    if let Some(flag) = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::client_file::typed(matches).map(|_| "-F")) {
+        return Err(Failure::usage(format!("{flag}: only nodes of a local cluster can be killed"))
+            .hint("--name NAME says of which")
+            .into());
     }
     let mut place = Place::open(matches, talk)?;
     let measured = place.measure(rounds, rate, size.max(NUMBER_BYTES), talk);

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
-use crate::flags::{number, setting, text, texts};
+use crate::flags::{number, property, setting, text, texts};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
 use crate::session::{self, Session};
@@ -37,7 +37,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let replicas: Option<i16> = number(matches, "replicas")?;
     let mut target = session::config_with(matches, talk, PROPERTIES)?;
     // The records of a key stay together, and so in order. Which hash does that is the profile's to say.
-    let is_typed = texts(matches, "property").iter().any(|property| property.starts_with("partitioner="));
+    let is_typed = property(matches, "partitioner").is_some();
     if !is_typed && matches!(target.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
         target.client.producer.partitioner = Partitioner::Murmur2;
     }
