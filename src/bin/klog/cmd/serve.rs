@@ -20,6 +20,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
 
+use self::kafka_keys::Listeners;
 use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
@@ -148,7 +149,7 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
             take(&mut config, &mut given, flag, value).map_err(Failure::usage)?;
         }
     }
-    kafka_keys::check_names(&config.settings)?;
+    take_listeners(&mut config, &mut given)?;
     joined(&mut config, given)?;
     if let Some(name) = matches.get_one::<String>("first-user") {
         let password = Password::new(new_password(name, None)?);
@@ -171,6 +172,37 @@ struct Joining {
     internal_listen: Option<String>,
     peers: Option<BTreeMap<BrokerId, String>>,
     secret: Option<String>,
+}
+
+/// Takes of Kafka's listeners what no flag has said since. That of its controller is where other nodes connect, if there are any.
+fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
+    let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
+    // No host is every address of the machine.
+    let everywhere = |address: &str| if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
+    let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id);
+    let open = [
+        ("listeners", "listen", bound.clients.as_deref().filter(|_| !given.listens).map(everywhere)),
+        ("advertised.listeners", "advertise", told.clients.filter(|_| config.advertise.is_none())),
+        (
+            "listeners",
+            "internal-listen",
+            bound.controller.as_deref().filter(|_| has_others && given.internal_listen.is_none()).map(everywhere),
+        ),
+    ];
+    for (key, flag, address) in open {
+        let Some(address) = address else { continue };
+        take(config, given, flag, &address).map_err(|why| Failure::usage(format!("{why} ({key} is --{flag} here)")))?;
+    }
+    // Nodes that were meant to be one cluster must not run as one each.
+    let is_own = |address: &str| {
+        let is_here = |own: &str| host_of(address).is_some_and(is_loopback) && own.rsplit(':').next() == address.rsplit(':').next();
+        told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
+    };
+    match kafka_keys::controllers(&config.settings).find(|address| given.peers.is_none() && !is_own(address)) {
+        Some(other) => Err(Failure::usage(format!("controller.quorum.bootstrap.servers names {other}, which is no listener of this node"))
+            .hint("klog knows the other nodes by their ids: controller.quorum.voters=1@HOST:PORT,…, or --peers")),
+        None => Ok(()),
+    }
 }
 
 /// A node that was told nothing about others is alone. The others do not believe one that does not know the secret.
@@ -279,6 +311,12 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
 fn take_key(config: &mut ServerConfig, given: &mut Joining, setting: &str) -> Result<(), String> {
     config::set(&mut config.settings, setting).map_err(|error| error.to_string())?;
     let Some((key, value)) = setting.split_once('=').map(|(key, value)| (key.trim(), value.trim())) else { return Ok(()) };
+    // What is said later counts.
+    match key {
+        "listeners" => given.listens = false,
+        "advertised.listeners" => config.advertise = None,
+        _ => {}
+    }
     let Some((flag, read)) = kafka_keys::flag_of(key, value, &config.settings) else { return Ok(()) };
     read.and_then(|value| take(config, given, flag, &value)).map_err(|why| format!("{why} ({key} is --{flag} here)"))
 }
@@ -359,6 +397,41 @@ mod tests {
         std::fs::write(&file, lines.concat()).expect("writes");
         assert_eq!(shown(&["-c", file.to_str().expect("a name"), "--set", "log.dirs=/more"]), "2 0.0.0.0:9095 kafka.example:9096 /more");
         assert!(config(&["--set", "listeners=SSL://:9092"]).expect_err("without a certificate").contains("PLAINTEXT"));
+    }
+
+    /// The keys of the `server.properties` that comes with Kafka 4.3, but for those of which klog only takes note.
+    const AS_KAFKA_COMES: &str = "process.roles=broker,controller
+        node.id=1
+        controller.quorum.bootstrap.servers=localhost:9093
+        listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+        inter.broker.listener.name=PLAINTEXT
+        advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093
+        controller.listener.names=CONTROLLER
+        listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
+        share.coordinator.state.topic.replication.factor=1
+        share.coordinator.state.topic.min.isr=1
+        secret=s";
+
+    #[test]
+    fn a_node_starts_from_the_file_that_kafka_comes_with() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("server.properties");
+        let check = |more: &str, expected: &str| {
+            std::fs::write(&file, format!("{AS_KAFKA_COMES}\n{more}")).expect("writes");
+            let got = config(&["-c", file.to_str().expect("a name")]).map(|config| {
+                let (told, others) = (config.advertise.expect("an address"), config.cluster.map(|cluster| cluster.internal_listen));
+                format!("{} {}:{} {}", config.listen, told.host, told.port, others.as_deref().unwrap_or("alone"))
+            });
+            assert!(got.as_ref().unwrap_or_else(|error| error).contains(expected), "{more}: {got:?}");
+        };
+        check("", "0.0.0.0:9092 localhost:9092 alone");
+        check("listen=a:1\nadvertise=b:2", "a:1 b:2 alone");
+        check("listen=a:1\nlisteners=PLAINTEXT://c:3", "c:3 localhost:9092 alone");
+        check("advertised.listeners=PLAINTEXT://a:1", "0.0.0.0:9092 a:1 alone");
+        check("controller.quorum.voters=1@localhost:9093", "alone");
+        check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "0.0.0.0:9092 localhost:9092 0.0.0.0:9093");
+        check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
+        check("controller.quorum.bootstrap.servers=localhost:9193", "names localhost:9193");
     }
 
     #[test]
