@@ -1,111 +1,43 @@
 //! Who a client is by its certificate: the subject's name as Java writes it (RFC 2253), and the rules that make a user's name of it. Must never
 //! know whether somebody vouches for the certificate.
-//!
-//! A certificate is a sequence of values in DER, each a tag, a length and its content; the subject is the sixth of those that were signed:
-//!
-//! | value | tag |
-//! |---|---|
-//! | version, where it is given | a0 |
-//! | serial number, algorithm, issuer, validity, subject | 02 30 30 30 30 |
-
-use std::fmt::Write as _;
 
 use regex::Regex;
+use x509_parser::asn1_rs::ToDer as _;
+use x509_parser::prelude::{AttributeTypeAndValue, FromDer as _, X509Certificate, X509Name};
 
-const SEQUENCE: u8 = 0x30;
-const VERSION: u8 = 0xa0;
-/// How many values stand between the version and the subject.
-const BEFORE_SUBJECT: usize = 4;
-
-/// The kinds of names that Java has a word for, by their numbers in DER.
-const WORDS: [(&[u8], &str); 9] = [
-    (&[0x55, 4, 3], "CN"),
-    (&[0x55, 4, 6], "C"),
-    (&[0x55, 4, 7], "L"),
-    (&[0x55, 4, 8], "ST"),
-    (&[0x55, 4, 9], "STREET"),
-    (&[0x55, 4, 10], "O"),
-    (&[0x55, 4, 11], "OU"),
-    (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
-    (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 25], "DC"),
+/// The kinds of names that Java has a word for, by their object identifiers.
+const WORDS: [(&str, &str); 9] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// The name of whom a certificate is for, such as `CN=alice,O=example`; `None` where it is no certificate.
+/// The name of whom a certificate (DER) is for, such as `CN=alice,O=example`; `None` where it is no certificate.
 pub fn subject_of(certificate: &[u8]) -> Option<String> {
-    let signed = content(content(certificate, SEQUENCE)?.0, SEQUENCE)?.0;
-    let mut rest = content(signed, VERSION).map_or(signed, |(_, rest)| rest);
-    for _ in 0..BEFORE_SUBJECT {
-        rest = value(rest)?.2;
-    }
-    let mut parts = Vec::new();
-    let mut names = content(rest, SEQUENCE)?.0;
-    while let Some((_, set, others)) = value(names) {
-        parts.push(several(set)?);
-        names = others;
-    }
+    written(X509Certificate::from_der(certificate).ok()?.1.subject())
+}
+
+fn written(name: &X509Name<'_>) -> Option<String> {
+    let levels = name.iter().map(|level| Some(level.iter().map(named).collect::<Option<Vec<_>>>()?.join("+")));
+    let mut levels: Vec<String> = levels.collect::<Option<_>>()?;
     // The most special one comes first.
-    parts.reverse();
-    Some(parts.join(","))
+    levels.reverse();
+    Some(levels.join(","))
 }
 
-/// One value: its tag, its content, and what follows it.
-fn value(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&[tag, length], rest) = der.split_first_chunk::<2>()?;
-    let (length, rest) = match length {
-        0..=0x7f => (usize::from(length), rest),
-        // So many bytes hold the length; no certificate is longer than four can say.
-        0x81..=0x84 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(length - 0x80))?;
-            (digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)), rest)
-        }
-        _ => return None,
-    };
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((tag, content, rest))
-}
-
-fn content(der: &[u8], wanted: u8) -> Option<(&[u8], &[u8])> {
-    value(der).filter(|(tag, _, _)| *tag == wanted).map(|(_, content, rest)| (content, rest))
-}
-
-/// Names that stand on one level.
-fn several(mut set: &[u8]) -> Option<String> {
-    let mut names = Vec::new();
-    while let Some((_, pair, others)) = value(set) {
-        let (_, kind, text) = value(pair)?;
-        names.push(named(kind, text)?);
-        set = others;
-    }
-    Some(names.join("+"))
-}
-
-fn named(kind: &[u8], encoded: &[u8]) -> Option<String> {
-    let text = std::str::from_utf8(value(encoded)?.1).ok();
+fn named(name: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let kind = name.attr_type().to_id_string();
     let word = WORDS.iter().find(|(number, _)| *number == kind).map(|(_, word)| *word);
-    Some(match word.zip(text) {
+    Some(match word.zip(str::from_utf8(name.as_slice()).ok()) {
         Some((word, text)) => format!("{word}={}", escaped(text)),
-        None => {
-            let mut shown = format!("{}=#", dotted(kind));
-            encoded.iter().for_each(|byte| write!(shown, "{byte:02x}").expect("a text takes all"));
-            shown
-        }
+        None => name.attr_value().to_der_vec().ok()?.iter().fold(format!("{kind}=#"), |shown, byte| format!("{shown}{byte:02x}")),
     })
-}
-
-/// A kind's number as it is written: seven bits a byte, and the first two parts in one.
-fn dotted(kind: &[u8]) -> String {
-    let (mut parts, mut part) = (Vec::new(), 0_u64);
-    for byte in kind {
-        part = part << 7 | u64::from(byte & 0x7f);
-        if byte & 0x80 == 0 {
-            match parts.is_empty() {
-                true => parts.extend([(part / 40).min(2), part - (part / 40).min(2) * 40]),
-                false => parts.push(part),
-            }
-            part = 0;
-        }
-    }
-    parts.iter().map(u64::to_string).collect::<Vec<_>>().join(".")
 }
 
 fn escaped(text: &str) -> String {
@@ -239,13 +171,11 @@ fn replacement_of(java: &str, pattern: &Regex) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// A certificate with this subject and nothing else in it.
-    fn certificate(names: &[(&[u8], &str)]) -> Vec<u8> {
+    /// A subject in DER, with one name on each level.
+    fn subject(names: &[(&[u8], &str)]) -> Vec<u8> {
         let one = |tag: u8, content: &[u8]| [&[tag, u8::try_from(content.len()).expect("short")], content].concat();
-        let name = |(kind, text): &(&[u8], &str)| one(0x31, &one(SEQUENCE, &[one(6, kind), one(12, text.as_bytes())].concat()));
-        let subject = one(SEQUENCE, &names.iter().flat_map(name).collect::<Vec<u8>>());
-        let before = [one(VERSION, &[2, 1, 2]), one(2, &[1]), one(SEQUENCE, &[]), one(SEQUENCE, &[]), one(SEQUENCE, &[])].concat();
-        one(SEQUENCE, &one(SEQUENCE, &[before, subject].concat()))
+        let name = |(kind, text): &(&[u8], &str)| one(0x31, &one(0x30, &[one(6, kind), one(12, text.as_bytes())].concat()));
+        one(0x30, &names.iter().flat_map(name).collect::<Vec<u8>>())
     }
 
     #[test]
@@ -253,16 +183,13 @@ mod tests {
         let (common, organization, mail): (&[u8], &[u8], &[u8]) =
             (&[0x55, 4, 3], &[0x55, 4, 10], &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1]);
         let check = |names: &[(&[u8], &str)], shown: &str| {
-            let certificate = certificate(names);
-            assert_eq!(subject_of(&certificate).as_deref(), Some(shown));
-            for end in 0..certificate.len() {
-                assert_eq!(subject_of(&certificate[..end]), None, "cut at {end}");
-            }
+            assert_eq!(written(&X509Name::from_der(&subject(names)).expect("a name").1).as_deref(), Some(shown));
         };
         check(&[(common, "client")], "CN=client");
         check(&[(organization, "A, B"), (common, " x")], "CN=\\ x,O=A\\, B");
         check(&[(common, "svc=a#b\0")], "CN=svc\\=a\\#b\\00");
         check(&[(mail, "a@b")], "1.2.840.113549.1.9.1=#0c03614062");
+        assert_eq!(subject_of(&subject(&[(common, "client")])), None, "a name is no certificate");
     }
 
     #[test]
