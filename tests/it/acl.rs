@@ -9,6 +9,7 @@ use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::error::ErrorCode;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use tempfile::TempDir;
 
 use crate::cli_records::ok;
@@ -25,7 +26,7 @@ struct Guarded {
 }
 
 fn open(folder: &TempDir) -> Node {
-    let arguments = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--set", AUTHORIZER, "--first-user", "admin"];
+    let arguments = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256,PLAIN", "--set", AUTHORIZER, "--first-user", "admin"];
     Node::open_with(&folder.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"))
 }
 
@@ -113,6 +114,120 @@ fn rights_are_given_and_taken() {
     guarded.ok("bob", &["topic", "delete", "secret", "-y"], "");
     guarded.ok("admin", &["acl", "remove", "--all", "-y"], "");
     assert_eq!(guarded.ok("admin", &["acl", "list", "--no-headers"], ""), "");
+}
+
+/// A node at which bob has no rights yet, with ten records in topic `t` that group `g` has begun to read.
+fn with_bob() -> Guarded {
+    let guarded = Guarded::start();
+    guarded.ok("admin", &["user", "create", "bob", "--password-stdin"], "s3cret\n");
+    guarded.ok("admin", &["produce", "t", "--create", "--txn", "x"], &"line\n".repeat(10));
+    guarded.ok("admin", &["consume", "t", "-g", "g", "-o", "start", "-c", "1"], "");
+    guarded
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Each line is run by somebody without rights, who is given what the hints ask for: one for each kind of thing at most.
+fn hints_lead_through(lines: &[&str]) {
+    let guarded = with_bob();
+    for line in lines {
+        let mut followed: Vec<String> = Vec::new();
+        loop {
+            let output = guarded.klog("bob", &words(line), "one\n");
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            if output.status.success() {
+                break;
+            }
+            let (_, hint) = stderr.split_once("allow it: klog ").unwrap_or_else(|| panic!("{line}: {stderr}"));
+            let mut hint = hint.split([';', '\n']).next().unwrap().replace(&format!(" -b {}", guarded.node.address()), "");
+            for (word, name) in [("NAME", "bob"), ("TOPIC", "t"), ("GROUP", "g"), ("ID", "x")] {
+                hint = hint.replace(word, name);
+            }
+            assert!(!followed.contains(&hint), "{line}: {hint} has not helped: {stderr}");
+            guarded.ok("admin", &words(&hint), "");
+            followed.push(hint);
+        }
+        assert!(!followed.is_empty(), "{line} needs no right");
+        guarded.ok("admin", &words("acl remove --all -y"), "");
+    }
+}
+
+#[test]
+fn hints_name_the_rights_for_records_and_topics() {
+    hints_lead_through(&[
+        "produce t",
+        "produce t --txn x",
+        "consume t -g g -e",
+        "topic list t",
+        "topic describe t",
+        "topic offsets t",
+        "topic config get t",
+        "topic config append t cleanup.policy=delete",
+        "topic replicas t --assign 1 -y",
+        "topic grow t 2",
+        "topic trim t -o 1 -y",
+        "bench latency -t t -c 3",
+        "topic delete t -y",
+        "topic create t",
+    ]);
+}
+
+#[test]
+fn hints_name_the_rights_for_groups_and_the_cluster() {
+    hints_lead_through(&[
+        "group describe g",
+        "group reset g -t t --to earliest -y",
+        "group forget g t -y",
+        "txn describe x",
+        "txn hanging t",
+        "cluster quorum",
+        "config get log.retention.ms",
+        "config set log.retention.ms=999999999",
+        "quota set --user eve producer_byte_rate=1000000",
+        "quota list",
+        "user list",
+        "user create eve --password-stdin",
+        "acl list",
+    ]);
+}
+
+#[test]
+fn who_may_see_a_topic_and_not_read_it_is_told_once_and_so_is_the_operator() {
+    let guarded = with_bob();
+    guarded.ok("admin", &words("acl add describe --user bob --topic t"), "");
+    guarded.ok("admin", &words("acl add read --user bob --group g"), "");
+    guarded.ok("bob", &words("topic list --names"), "");
+    // A member that stayed would keep the partition from those who may.
+    for line in ["consume t -g g", "consume t -g g --protocol consumer", "consume t --tail 1 -e"] {
+        let output = guarded.klog("bob", &words(line), "");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), stderr.matches("TOPIC_AUTHORIZATION_FAILED").count()), (Some(1), 1), "{line}: {stderr}");
+    }
+    guarded.refused("bob", &["produce", "t"], 1, " write --user NAME --topic TOPIC");
+    let told = until("the node's word", LONG, || Some(guarded.node.stderr()).filter(|told| told.contains("`write`")));
+    let denied: Vec<&str> = told.lines().filter_map(|line| Some(line.split_once("denied: user 'bob' from 127.0.0.1 lacks ")?.1)).collect();
+    assert_eq!(denied, ["`read` on topic 't'", "`write` on topic '*'"]);
+}
+
+#[test]
+fn a_transaction_whose_id_is_hidden_is_not_torn() {
+    let guarded = with_bob();
+    let mut config = rdkafka::ClientConfig::new();
+    config.set("bootstrap.servers", guarded.node.address()).set("transactional.id", "x").set("security.protocol", "SASL_PLAINTEXT");
+    config.set("sasl.mechanism", "PLAIN").set("sasl.username", "admin").set("sasl.password", "s3cret");
+    let producer: BaseProducer = config.create().unwrap();
+    producer.init_transactions(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(BaseRecord::<(), _>::to("t").payload("half")).map_err(|(error, _)| error).unwrap();
+    producer.flush(LONG).unwrap();
+    guarded.ok("admin", &words("acl add read --user bob --topic t"), "");
+    guarded.ok("admin", &words("acl add alter --user bob --cluster"), "");
+    guarded.refused("bob", &words("txn hanging t --longer-than 0s"), 0, "may be healthy");
+    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "--txn-id '*'");
+    guarded.ok("admin", &words("acl add describe --user bob --txn-id *"), "");
+    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "does not hang");
 }
 
 /// The codes are those of Apache Kafka 4.3.1.

@@ -136,6 +136,16 @@ fn a_group_that_cannot_be_moved_is_a_failure() {
 }
 
 #[test]
+fn a_name_that_no_group_has_is_told() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t"], b"1\n");
+    check(&from, &["consume", "t", "-g", "billing", "-c", "1"], "1\n");
+    let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "billing", "--groups", "biling"], b"");
+    let told = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && told.matches("no group").count() == 1 && told.contains("matches 'biling'"), "{told}");
+}
+
+#[test]
 fn what_a_run_notes_of_a_topic_says_nothing_of_the_next_of_its_name() {
     // The run fails in the first case, and has read all of the old one in the second.
     for api in [ApiKey::Fetch, ApiKey::OffsetCommit] {

@@ -26,8 +26,22 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 /// What the binary may name as `klog::Y`.
 const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect"];
 /// The modules of the binary; each may name those before it.
-const BINARY_ORDER: &[&str] =
-    &["advice", "exit", "text", "flags", "output", "signals", "report", "profiles", "client_file", "session", "cmd", "cli", "main"];
+const BINARY_ORDER: &[&str] = &[
+    "advice",
+    "rights",
+    "exit",
+    "text",
+    "flags",
+    "output",
+    "signals",
+    "report",
+    "profiles",
+    "client_file",
+    "session",
+    "cmd",
+    "cli",
+    "main",
+];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
 /// Modules in which futures may be awaited.

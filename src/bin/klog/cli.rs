@@ -28,6 +28,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use crate::advice::{self, Aim};
 use crate::exit::{Failure, Silent};
 use crate::output::{self, Talk};
+use crate::rights;
 
 /// The verbs, in the order in which the help lists them.
 pub const VERBS: &[Verb] = &[
@@ -358,14 +359,18 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
         Err(error) => return refuse(&error),
     };
     let mut verbs = VERBS;
-    let mut at = &matches;
+    let (mut at, mut path) = (&matches, Vec::new());
     loop {
         let Some((name, inner)) = at.subcommand() else {
             return Err(Failure::usage("no verb was given").hint("klog --help lists them").into());
         };
         let verb = verbs.iter().find(|verb| verb.name == name).expect("clap knows only the verbs of the table");
+        path.push(name);
         match (verb.run, inner.subcommand()) {
-            (Some(run), None) => return run(inner, Talk::of(inner)),
+            (Some(run), None) => {
+                rights::are_those_of(&path);
+                return run(inner, Talk::of(inner));
+            }
             (Some(_) | None, Some(_)) | (None, None) => (verbs, at) = (verb.verbs, inner),
         }
     }

@@ -11,7 +11,7 @@ use klog::client::ErrorCode;
 use klog::client::{ApiKey, CONSUMER_PROTOCOL, ClientError, ConfigError};
 use serde_json::{Value, json};
 
-use crate::advice;
+use crate::{advice, rights};
 
 /// What to do where no broker is.
 const HOW_TO_START: &str = "klog serve starts a node here, klog cluster up a local cluster; -b HOST:PORT names other brokers";
@@ -158,7 +158,8 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::Broker { code, message, .. } => {
             let failure = failed(code.name());
             // For a batch behind one that it has refused klog borrows a code.
-            match hint_of_code(*code).filter(|_| !message.as_ref().is_some_and(|text| text.contains("an earlier batch"))) {
+            let hint = hint_of_code(*code).filter(|_| !message.as_ref().is_some_and(|text| text.contains("an earlier batch")));
+            match rights::hint(*code).or(hint.map(str::to_owned)) {
                 Some(hint) => failure.hint(hint),
                 None => failure,
             }
@@ -268,13 +269,6 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
             ErrorCode::SecurityDisabled,
             "the brokers have no authorizer: klog serve --set authorizer.class.name=StandardAuthorizer --set super.users=User:NAME, where NAME \
              is ANONYMOUS if nobody logs in",
-        ),
-        (ErrorCode::TopicAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --topic TOPIC"),
-        (ErrorCode::GroupAuthorizationFailed, "somebody who may has to allow it: klog acl add OPERATION --user NAME --group GROUP"),
-        (ErrorCode::TransactionalIdAuthorizationFailed, "somebody who may has to allow it: klog acl add write --user NAME --txn-id ID"),
-        (
-            ErrorCode::ClusterAuthorizationFailed,
-            "somebody who may has to allow it: klog acl add OPERATION --user NAME --cluster; writing needs only `write` on a topic",
         ),
         (
             ErrorCode::NotController,

@@ -10,6 +10,7 @@ mod flags;
 mod output;
 mod profiles;
 mod report;
+mod rights;
 mod session;
 mod signals;
 mod text;

@@ -1,14 +1,17 @@
 //! What a node has found, in its files or at its door, that its operator has to know, and no client is told.
-//! Owns the words, and that nothing is said twice; must never know where they are written.
+//! Owns the words, and that nothing is said over and over; must never know where they are written.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use tokio::sync::Notify;
 
+use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
 use crate::log::FolderError;
+use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_PERIOD};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
 
@@ -92,6 +95,15 @@ pub(super) enum Unwelcome {
     TooMany,
 }
 
+/// A right that a client lacks. Its answer does not say which.
+#[derive(Clone, Copy)]
+pub(super) struct Denial<'a> {
+    pub asker: Asker<'a>,
+    pub operation: AclOperation,
+    pub kind: ResourceKind,
+    pub name: &'a str,
+}
+
 /// Those of a node.
 #[derive(Debug, Default)]
 pub struct Notices {
@@ -103,6 +115,8 @@ pub struct Notices {
 struct State {
     /// There are no more than folders, files, nodes, errors of the system and reasons to send a client away.
     known: BTreeSet<String>,
+    /// The denials that were told lately, and when the first of them was.
+    denials: Option<(Instant, BTreeSet<String>)>,
     unsaid: Vec<String>,
 }
 
@@ -138,6 +152,26 @@ impl Notices {
         self.add(&Notice::SentAway(why));
     }
 
+    /// Clients ask again and again, and for any name: in each period a denial is told once, and only so many are.
+    pub(super) fn denied(&self, now: Instant, Denial { asker, operation, kind, name }: Denial<'_>) {
+        let mut state = self.state();
+        let State { denials, unsaid, .. } = &mut *state;
+        denials.take_if(|(since, _)| DENIALS_TOLD_PERIOD <= now.saturating_duration_since(*since));
+        let (_, told) = denials.get_or_insert_with(|| (now, BTreeSet::new()));
+        // Where klog is a library, there may be nobody who takes them.
+        if DENIALS_TOLD_MAX <= told.len().max(unsaid.len()) {
+            return;
+        }
+        let (user, host, operation, kind) = (asker.user, asker.host, operation.name(), kind.name());
+        // No topic has a longer name.
+        let line =
+            format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'").replace(char::is_control, "?");
+        if told.insert(line.clone()) {
+            unsaid.push(line);
+            self.added.notify_one();
+        }
+    }
+
     /// Those that nobody has taken yet, oldest first.
     pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut self.state().unsaid)
@@ -146,5 +180,27 @@ impl Notices {
     /// Waits until [`Notices::take`] may have some.
     pub async fn added(&self) {
         self.added.notified().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denials_are_told_and_fill_no_log() {
+        let (notices, began) = (Notices::default(), Instant::now());
+        let deny = |now, name: &str| {
+            let asker = Asker { user: "bob", host: "10.0.0.7" };
+            notices.denied(now, Denial { asker, operation: AclOperation::Read, kind: ResourceKind::Group, name });
+        };
+        ["a\nb", "a\nb"].into_iter().for_each(|name| deny(began, name));
+        assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a?b'"]);
+        (0..1000).for_each(|number| deny(began, &number.to_string()));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX - 1);
+        deny(began + DENIALS_TOLD_PERIOD, "0");
+        assert_eq!(notices.take().len(), 1);
+        (2..1000).for_each(|period| deny(began + DENIALS_TOLD_PERIOD * period, "0"));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX, "nobody took them meanwhile");
     }
 }

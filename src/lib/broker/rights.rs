@@ -1,12 +1,15 @@
 //! What a client may do on this node: one question for all handlers, and its answer as an error code. While there is no authorizer
 //! (`authorizer.class.name`), it is one look at an option. Must never hold a rule of who may do what.
 
+use std::time::Instant;
+
 use crate::access::{AclOperation, Asker, Authorizer, CLUSTER_NAME, ResourceKind, USER_PREFIX};
 use crate::config::{Scope, Settings, Value, key};
 use crate::wire::error::ErrorCode;
 
 use super::context::Context;
 use super::node::Node;
+use super::notices::Denial;
 use super::server::StartError;
 use super::to_wire;
 
@@ -39,37 +42,47 @@ impl<'a> On<'a> {
 }
 
 impl Context {
-    /// Whether the client may do that; the code to refuse it with, if not. Who knows the cluster's secret may do everything.
+    /// Whether the client may do what it asks for; the code to refuse it with, if not. The operator is told what it lacks.
     #[inline]
     pub fn may(&self, operation: AclOperation, on: On<'_>) -> Result<(), ErrorCode> {
-        match &self.node.authorizer {
-            Some(authorizer) if !self.inside => self.ask(authorizer, operation, on),
-            Some(_) | None => Ok(()),
-        }
+        if self.has_right(operation, on) { Ok(()) } else { Err(self.deny(operation, on)) }
     }
 
-    fn ask(&self, authorizer: &Authorizer, operation: AclOperation, on: On<'_>) -> Result<(), ErrorCode> {
+    /// The same where nobody is refused for it: a list leaves something out, or another right will do. Who knows the cluster's secret has all.
+    #[inline]
+    pub fn has_right(&self, operation: AclOperation, on: On<'_>) -> bool {
         let (kind, name) = on.kind_and_name();
-        let is_allowed = authorizer.allows(&self.node.image().access().acls, self.asker(), operation, kind, name);
-        if is_allowed { Ok(()) } else { Err(to_wire::denied(kind)) }
+        let allows = |authorizer: &Authorizer| authorizer.allows(&self.node.image().access().acls, self.asker(), operation, kind, name);
+        self.inside || self.node.authorizer.as_ref().is_none_or(allows)
+    }
+
+    #[cold]
+    fn deny(&self, operation: AclOperation, on: On<'_>) -> ErrorCode {
+        let (kind, name) = on.kind_and_name();
+        self.node.partitions.notices().denied(Instant::now(), Denial { asker: self.asker(), operation, kind, name });
+        to_wire::denied(kind)
     }
 
     fn asker(&self) -> Asker<'_> {
         Asker { user: &self.user, host: self.client_host.trim_start_matches('/') }
     }
 
-    /// Whether the client may write to any topic at all.
-    pub fn may_write_somewhere(&self) -> bool {
+    /// Whether the client may write to any topic at all, or has the right that stood for that before KIP-679.
+    pub fn may_write_somewhere(&self) -> Result<(), ErrorCode> {
         let ask = |authorizer: &Authorizer| {
             let image = self.node.image();
             authorizer.allows_somewhere(&image.access().acls, self.asker(), AclOperation::Write, ResourceKind::Topic)
         };
-        self.inside || self.node.authorizer.as_ref().is_none_or(ask)
+        if self.has_right(AclOperation::IdempotentWrite, On::Cluster) || self.node.authorizer.as_ref().is_none_or(ask) {
+            return Ok(());
+        }
+        self.deny(AclOperation::Write, On::Topic("*"));
+        Err(to_wire::denied(ResourceKind::Cluster))
     }
 
     /// All that the client may do with something, as bits by Kafka's numbers.
     pub fn operations(&self, on: On<'_>) -> i32 {
-        let allowed = on.kind_and_name().0.operations().iter().filter(|operation| self.may(**operation, on).is_ok());
+        let allowed = on.kind_and_name().0.operations().iter().filter(|operation| self.has_right(**operation, on));
         allowed.map(|operation| 1 << operation.number()).sum()
     }
 }

@@ -236,6 +236,8 @@ fn tried_text(tried: &[Tried]) -> String {
 /// The broker's words, and Kafka's code where the words do not stand for themselves.
 fn broker_text(code: ErrorCode, message: Option<&str>) -> String {
     match message {
+        // Where Kafka refuses a right, it may send its own note of the whole request.
+        Some(message) if message.contains("Request(processor=") => code.name().to_owned(),
         Some(message) if !message.is_empty() && message != code.name() => format!("{message} ({code})"),
         Some(_) | None => code.name().to_owned(),
     }

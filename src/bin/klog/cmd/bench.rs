@@ -261,7 +261,9 @@ impl Place {
         self.session.wait(consumer.assign(&positions))?;
         // What is sent before the consumer knows where it begins would never come.
         while tps.iter().any(|tp| consumer.position(tp).is_none()) && !self.stop.asked() {
-            self.session.wait(consumer.poll(Duration::from_millis(5)))?;
+            if let Some(event) = self.session.wait(consumer.poll(Duration::from_millis(5)))? {
+                each_record(event, |_| ControlFlow::Continue(()))?;
+            }
         }
         let mut progress = talk.progress("passed through", Some(load.count), Unit::Records);
         let mut latencies = histogram()?;

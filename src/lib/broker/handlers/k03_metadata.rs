@@ -50,7 +50,11 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
     let creates = (version < CREATION_ASKED_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
     let topics = match asked(version, request.topics) {
         // Who may not know of a topic is not told that it is there.
-        Asked::All => image.topics().filter(|topic| may_see(topic.name.as_str()).is_ok()).map(|topic| shown(topic)).collect(),
+        Asked::All => image
+            .topics()
+            .filter(|topic| cx.has_right(AclOperation::Describe, On::Topic(topic.name.as_str())))
+            .map(|topic| shown(topic))
+            .collect(),
         Asked::Names(names) => {
             let mut new = Vec::new();
             let answers = names.iter().map(|name| match (may_see(name), image.topic(name)) {
@@ -148,7 +152,7 @@ fn asked(version: i16, topics: Option<Vec<RequestTopic>>) -> Asked {
 
 /// Whoever may make any topic, or this one.
 fn may_create(cx: &Context, name: &str) -> Result<(), ErrorCode> {
-    cx.may(AclOperation::Create, On::Cluster).or_else(|_| cx.may(AclOperation::Create, On::Topic(name)))
+    if cx.has_right(AclOperation::Create, On::Cluster) { Ok(()) } else { cx.may(AclOperation::Create, On::Topic(name)) }
 }
 
 async fn create(cx: &Context, mut new: Vec<&str>) {

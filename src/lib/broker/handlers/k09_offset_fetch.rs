@@ -74,7 +74,7 @@ async fn answer(cx: &Context, table: &Table, version: i16, stable: bool, asked: 
             }
             None => {
                 let all = all_topics(groups, &group_id, table, version).into_iter();
-                all.filter(|topic| may_see(&topic.name).is_ok()).collect()
+                all.filter(|topic| cx.has_right(AclOperation::Describe, On::Topic(&topic.name))).collect()
             }
         };
         if stable {

@@ -20,8 +20,8 @@ pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> 
     let lower = |words: &[String]| words.iter().map(|word| word.to_ascii_lowercase()).collect::<BTreeSet<_>>();
     let (types, states) = (lower(&request.types_filter), lower(&request.states_filter));
     let is_wanted = |wanted: &BTreeSet<String>, word: &str| wanted.is_empty() || wanted.contains(&word.to_ascii_lowercase());
-    let sees_all = cx.may(AclOperation::Describe, On::Cluster).is_ok();
-    let may_see = |one: &Listed| sees_all || cx.may(AclOperation::Describe, On::Group(&one.group)).is_ok();
+    let sees_all = cx.has_right(AclOperation::Describe, On::Cluster);
+    let may_see = |one: &Listed| sees_all || cx.has_right(AclOperation::Describe, On::Group(&one.group));
     let found = cx.node.read_groups(|groups| {
         let wanted = groups.list().filter(|one| is_wanted(&types, kind(one)) && is_wanted(&states, one.state.name()) && may_see(one));
         wanted.map(group).collect::<Vec<_>>()

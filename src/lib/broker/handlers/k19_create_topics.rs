@@ -21,7 +21,7 @@ pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) ->
     // One whose number has no room is made under an id of chance: no request may make so many, so nothing hangs on knowing it again.
     let sending = |item: usize| u16::try_from(item).ok().and_then(|item| cx.sending(item));
     let new = request.topics.into_iter().enumerate().map(|(item, topic)| new_topic(topic, sending(item)));
-    let makes_all = cx.may(AclOperation::Create, On::Cluster).is_ok();
+    let makes_all = cx.has_right(AclOperation::Create, On::Cluster);
     let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) =
         new.partition(|topic| makes_all || cx.may(AclOperation::Create, On::Topic(&topic.name)).is_ok());
     let image = cx.node.image();
@@ -68,7 +68,8 @@ fn new_topic(topic: RequestTopic, sending: Option<Sending>) -> NewTopic {
 }
 
 fn answer(cx: &Context, image: &ClusterImage, name: String, created: &Created) -> ResponseTopic {
-    if let Err(code) = cx.may(AclOperation::DescribeConfigs, On::Topic(&name)) {
+    if !cx.has_right(AclOperation::DescribeConfigs, On::Topic(&name)) {
+        let code = ErrorCode::TopicAuthorizationFailed;
         let (topic_config_error_code, topic_id) = (code.code(), created.id);
         return ResponseTopic { name, topic_id, topic_config_error_code, configs: Some(Vec::new()), ..ResponseTopic::default() };
     }

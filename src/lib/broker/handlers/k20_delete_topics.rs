@@ -73,7 +73,7 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
         TopicKey::Id(id) => image.topic_by_id(*id).map(|topic| topic.name.as_str()),
     };
     let Some(name) = known else { return Ok(()) };
-    if cx.may(AclOperation::Delete, On::Cluster).is_ok() {
+    if cx.has_right(AclOperation::Delete, On::Cluster) {
         return Ok(());
     }
     let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());

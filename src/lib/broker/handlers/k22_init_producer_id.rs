@@ -20,9 +20,9 @@ const FENCED_FROM: i16 = 4;
 /// Gives a fresh id with epoch 0 to whoever names no transactional id, whatever else the request says.
 pub async fn handle(cx: &Context, version: i16, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let given = match &request.transactional_id {
-        None => match cx.may(AclOperation::IdempotentWrite, On::Cluster) {
-            Err(code) if !cx.may_write_somewhere() => Err(code),
-            Ok(()) | Err(_) => fresh(cx).await.map(|id| (id.get(), 0)),
+        None => match cx.may_write_somewhere() {
+            Ok(()) => fresh(cx).await.map(|id| (id.get(), 0)),
+            Err(code) => Err(code),
         },
         Some(transactional_id) => transactional(cx, transactional_id, &request).await,
     };

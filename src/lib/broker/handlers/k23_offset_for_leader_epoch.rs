@@ -13,7 +13,7 @@ use super::super::to_wire;
 /// Answers each partition with the largest epoch that is not above the asked one, and its end; −1 and −1 where there is none.
 pub async fn handle(cx: &Context, _version: i16, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let table = cx.node.partitions.table();
-    let sees_all = cx.may(AclOperation::ClusterAction, On::Cluster).is_ok();
+    let sees_all = cx.has_right(AclOperation::ClusterAction, On::Cluster);
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in request.topics {
         let may = if sees_all { Ok(()) } else { cx.may(AclOperation::Describe, On::Topic(&topic.topic)) };

@@ -11,7 +11,7 @@ use super::super::rights::On;
 
 /// Answers when the markers are committed.
 pub async fn handle(cx: &Context, _version: i16, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let may = cx.may(AclOperation::Alter, On::Cluster).or_else(|_| cx.may(AclOperation::ClusterAction, On::Cluster));
+    let may = if cx.has_right(AclOperation::ClusterAction, On::Cluster) { Ok(()) } else { cx.may(AclOperation::Alter, On::Cluster) };
     if let Err(code) = may {
         return WriteTxnMarkersResponse { markers: request.markers.into_iter().map(|marker| refused(marker, code)).collect() };
     }

@@ -17,7 +17,7 @@ use super::once;
 pub async fn handle(cx: &Context, _version: i16, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
     for id in once(request.transactional_ids, String::clone) {
-        let may_see = |topic: &str| cx.may(AclOperation::Describe, On::Topic(topic)).is_ok();
+        let may_see = |topic: &str| cx.has_right(AclOperation::Describe, On::Topic(topic));
         let described = |txn: &Txn| described(txn, may_see);
         let found = match cx.may(AclOperation::Describe, On::Transaction(&id)) {
             Err(code) => Err(code),

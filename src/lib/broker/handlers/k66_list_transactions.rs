@@ -24,7 +24,7 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
         (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id.get()))
             && (request.duration_filter < 0 || request.duration_filter <= age(txn, now))
-            && cx.may(AclOperation::Describe, On::Transaction(id)).is_ok()
+            && cx.has_right(AclOperation::Describe, On::Transaction(id))
     };
     let mut transaction_states = Vec::new();
     let looked = cx.node.read_transactions(|transactions| {

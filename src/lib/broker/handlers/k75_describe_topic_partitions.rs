@@ -28,7 +28,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeTopicPartition
     // No topics ask for all of them.
     let may_see = |name: &str| cx.may(AclOperation::Describe, On::Topic(name));
     let asked: Box<dyn Iterator<Item = Wanted>> = if request.topics.is_empty() {
-        Box::new(image.topics_from(from).filter(|topic| may_see(topic.name.as_str()).is_ok()).map(Ok))
+        Box::new(image.topics_from(from).filter(|topic| cx.has_right(AclOperation::Describe, On::Topic(topic.name.as_str()))).map(Ok))
     } else {
         Box::new(
             names

@@ -79,10 +79,10 @@ const NOT_ASKED: i32 = i32::MIN;
 
 /// What the client may do with the cluster, where it asked and may know of it.
 fn cluster_operations(cx: &Context, asked: bool) -> i32 {
-    match (asked, cx.may(AclOperation::Describe, On::Cluster)) {
+    match (asked, cx.has_right(AclOperation::Describe, On::Cluster)) {
         (false, _) => NOT_ASKED,
-        (true, Ok(())) => cx.operations(On::Cluster),
-        (true, Err(_)) => 0,
+        (true, true) => cx.operations(On::Cluster),
+        (true, false) => 0,
     }
 }
 

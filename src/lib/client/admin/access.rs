@@ -37,7 +37,8 @@ impl Admin {
     /// The credentials of these users, or of all where none is named.
     pub async fn describe_users(&self, users: &[String]) -> Result<Each<String, Vec<ScramCredential>>, ClientError> {
         let named = users.iter().map(|name| RequestUser { name: name.clone() }).collect();
-        let request = DescribeUserScramCredentialsRequest { users: Some(named).filter(|_| !users.is_empty()) };
+        // An empty list is all of them, as null is; but Kafka 4.3.1 does not answer null where it has to refuse.
+        let request = DescribeUserScramCredentialsRequest { users: Some(named) };
         let response = self
             .client
             .retry("DescribeUserScramCredentials", async || {

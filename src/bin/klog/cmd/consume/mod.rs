@@ -403,9 +403,10 @@ impl Reading<'_> {
     }
 
     /// One partition cannot be read. Without any broker none can, and who sets `auto.offset.reset=none` wants to hear of a group without
-    /// positions before anything else happens.
+    /// positions before anything else happens. A member that follows would keep the partition from the others of its group for good.
     fn fail(&mut self, tp: &TopicPartition, error: ClientError, plan: &mut Plan) -> Result<(), ClientError> {
-        if let ClientError::NoBroker { .. } | ClientError::NoOffset { .. } = error {
+        let keeps_it = self.in_group && !plan.has_end() && !matches!(error, ClientError::UnknownTopic { .. });
+        if keeps_it || matches!(error, ClientError::NoBroker { .. } | ClientError::NoOffset { .. }) {
             return Err(error);
         }
         self.failed = true;

@@ -182,15 +182,16 @@ impl Reading<'_> {
                 let next = if flow.is_break() { *end } else { fetched.next_offset() };
                 Ok(vec![(tp, next)])
             }
-            Event::Failed { tp, error } => Ok(vec![self.give_up(tp, error)?]),
-            Event::Remade(tps) => tps.into_iter().map(|tp| self.give_up(tp.clone(), ClientError::Remade { tp })).collect(),
+            Event::Failed { tp, error } => Ok(vec![self.give_up(tp, error, windows)?]),
+            Event::Remade(tps) => tps.into_iter().map(|tp| self.give_up(tp.clone(), ClientError::Remade { tp }, windows)).collect(),
             // Only groups have them.
             Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => Ok(Vec::new()),
         }
     }
 
-    /// A partition that cannot be read is as far as any window goes.
-    fn give_up(&mut self, tp: TopicPartition, why: ClientError) -> anyhow::Result<(TopicPartition, Offset)> {
+    /// A partition that cannot be read is as far as this window goes, and has no earlier one.
+    fn give_up(&mut self, tp: TopicPartition, why: ClientError, windows: &mut Windows) -> anyhow::Result<(TopicPartition, Offset)> {
+        windows.partitions.entry(tp.clone()).and_modify(|window| window.log_start = window.from);
         self.fail(&tp, why, &mut super::Plan::default())?;
         Ok((tp, Offset::new(i64::MAX).unwrap_or_default()))
     }

@@ -2,7 +2,7 @@
 
 use clap::ArgMatches;
 use klog::client::{ClientError, ErrorCode, GroupMember};
-use klog::types::TopicPartition;
+use klog::types::{TopicName, TopicPartition};
 use serde_json::json;
 
 use super::{DEAD, find, unknown};
@@ -56,8 +56,13 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let row = |tp: &TopicPartition, result: &str| vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()];
     let object = |tp: &TopicPartition| json!({ "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get() });
     for topic in topics.iter().filter(|topic| !tps.iter().any(|tp| tp.topic.as_str() == **topic)) {
-        let failure = Failure::failed("nothing_committed", format!("group '{group}' has committed nothing for topic '{topic}'"));
-        report.fail(json!({ "group": group, "topic": topic }), failure);
+        let object = json!({ "group": group, "topic": topic });
+        // Brokers leave out the positions in topics that somebody may not see.
+        match TopicName::new(topic).map(|name| session.wait(session.client.topic_now(&name, false))) {
+            Ok(Err(error)) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => report.fail(object, error),
+            Ok(_) | Err(_) => report
+                .fail(object, Failure::failed("nothing_committed", format!("group '{group}' has committed nothing for topic '{topic}'"))),
+        }
     }
     if talk.dry {
         let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;

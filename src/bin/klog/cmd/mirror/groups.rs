@@ -27,6 +27,9 @@ impl Mirror {
         let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
         let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
         wanted.retain(|group, _| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
+        if whole.is_ok() {
+            self.tell_unfitting(&wanted);
+        }
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
@@ -61,6 +64,15 @@ impl Mirror {
             anyhow::Ok(())
         })))?;
         whole
+    }
+
+    /// A name that is mistyped, or of a group that is hidden from us, would otherwise leave its readers to begin anew in the target.
+    fn tell_unfitting(&self, found: &BTreeMap<String, GroupKind>) {
+        for (text, pattern) in &self.groups {
+            if !found.keys().any(|group| pattern.is_match(group)) && self.unfitting.borrow_mut().insert(text.clone()) {
+                self.talk.warn(format!("no group of the source matches '{text}', or none that may be described"));
+            }
+        }
     }
 
     /// Commits in the target, which has these `ends`, what the group has `committed` in the source. Gives whether that has moved it.

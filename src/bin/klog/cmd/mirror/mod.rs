@@ -78,6 +78,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         settings: RefCell::default(),
         refused: RefCell::default(),
         active: RefCell::default(),
+        unfitting: RefCell::default(),
         unknown_settings: RefCell::default(),
         talk,
     };
@@ -144,6 +145,8 @@ struct Mirror {
     refused: RefCell<BTreeMap<Missing, Failure>>,
     /// Groups that have members in the target, each told once.
     active: RefCell<BTreeSet<String>>,
+    /// Patterns that no group has matched, each told once.
+    unfitting: RefCell<BTreeSet<String>>,
     /// Settings of topics that the target does not have, being of another age than the source.
     unknown_settings: RefCell<BTreeSet<String>>,
     talk: Talk,

@@ -32,10 +32,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     for missing in missing {
-        match matches.get_flag("if-exists") && missing.failure.code == "unknown_topic" {
-            true => report.add(vec![missing.name.clone(), "not there".into()], json!({ "name": missing.name, "deleted": false })),
+        match missing.failure.code == "unknown_topic" {
+            true if matches.get_flag("if-exists") => {
+                report.add(vec![missing.name.clone(), "not there".into()], json!({ "name": missing.name, "deleted": false }))
+            }
             // Who wants it gone does not want to make it.
-            false => report.fail(json!({ "name": missing.name }), missing.failure.hint("klog topic list shows what there is")),
+            true => report.fail(json!({ "name": missing.name }), missing.failure.hint("klog topic list shows what there is")),
+            false => report.fail(json!({ "name": missing.name }), missing.failure),
         }
     }
     report.finish()

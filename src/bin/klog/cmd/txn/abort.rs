@@ -5,7 +5,7 @@ use klog::client::{ActiveProducer, ClientError, TransactionInfo};
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
-use super::hanging::{Known, still_open};
+use super::hanging::{HIDDEN, Known, some_are_hidden, still_open};
 use crate::exit::Failure;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
@@ -91,6 +91,11 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
     if let Some(id) = Known::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer) {
         let failure = Failure::failed("not_hanging", format!("{tp}: the transaction does not hang, its coordinator knows it as '{id}'"));
         return Err(failure.hint(format!("klog txn abort {id} ends it in all partitions")).into());
+    }
+    // A healthy one would be committed in its other partitions, and not in this one.
+    if some_are_hidden(&session)? {
+        let failure = Failure::failed("not_known_to_hang", format!("{tp}: whether the transaction hangs is not known: {HIDDEN}"));
+        return Err(failure.hint("somebody who may has to allow it: klog acl add describe --user NAME --txn-id '*'").into());
     }
     let mut report = Report::new(talk, "transactions", &["topic", "partition", "producer", "open from", "result"]);
     let row =

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ActiveProducer, ClientError, TransactionFilter, TransactionInfo};
+use klog::client::{ActiveProducer, ClientError, ErrorCode, TransactionFilter, TransactionInfo};
 use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
@@ -17,6 +17,9 @@ use crate::text::time::{now_ms, parse_duration, show_time};
 
 /// The longest that a transaction may be open, unless brokers were told otherwise (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(900);
+
+/// What is said where [`some_are_hidden`].
+pub const HIDDEN: &str = "not every transactional id may be described";
 
 /// A producer with a transaction that is open in a partition.
 pub type Open = (TopicPartition, ActiveProducer);
@@ -55,6 +58,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let known = Known::read(&session, &open)?;
     open.retain(|(tp, producer)| known.owner(tp, producer).is_none());
     let hanging = still_open(&session, open)?;
+    if !hanging.is_empty() && some_are_hidden(&session)? {
+        talk.warn(format!("{HIDDEN}: these may be healthy transactions of others"));
+    }
     hanging.iter().for_each(|(tp, producer)| report.add(row(tp, producer), object(tp, producer)));
     finish(report, missing)?;
     if hanging.is_empty() {
@@ -71,6 +77,13 @@ pub fn still_open(session: &Session, mut open: Vec<Open>) -> Result<Vec<Open>, C
         open.retain(|(tp, was)| *tp != described || now.iter().any(|is| (is.id, is.open_from) == (was.id, was.open_from)));
     }
     Ok(open)
+}
+
+/// Whether there can be transactional ids that coordinators keep from us: their lists leave those out without a word. They tell by
+/// refusing a question about one that nobody has.
+pub fn some_are_hidden(session: &Session) -> Result<bool, ClientError> {
+    let asked = session.wait(session.client.admin().describe_transactions(&[format!("{:016x}", fastrand::u64(..))]))?;
+    Ok(asked.iter().any(|(_, info)| info.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed))))
 }
 
 fn is_silent(producer: &ActiveProducer, before: i64) -> bool {
