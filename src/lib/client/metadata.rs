@@ -83,14 +83,13 @@ impl Cluster {
         }
         for topic in response.topics {
             let name = topic.name.clone().unwrap_or_default();
-            match (ErrorCode::from(topic.error_code), TopicName::new(&name)) {
+            let code = ErrorCode::from(topic.error_code);
+            let described = TopicName::new(&name).ok().map(|name| topic_from_wire(name, topic));
+            match (code, described.filter(|topic| !topic.partitions.is_empty())) {
                 // A topic whose partitions have no leader yet is described all the same.
-                (ErrorCode::None | ErrorCode::LeaderNotAvailable, Ok(name)) if !topic.partitions.is_empty() => {
-                    cluster.topics.insert(name.clone(), topic_from_wire(name, topic));
-                }
-                (code, _) => {
-                    cluster.failed.insert(name, code);
-                }
+                (ErrorCode::None | ErrorCode::LeaderNotAvailable, Some(topic)) => drop(cluster.topics.insert(topic.name.clone(), topic)),
+                (ErrorCode::None, None) => drop(cluster.failed.insert(name, ErrorCode::LeaderNotAvailable)),
+                (code, _) => drop(cluster.failed.insert(name, code)),
             }
         }
         cluster
@@ -160,8 +159,20 @@ impl TopicInfo {
     }
 }
 
+/// Has each partition up to the highest once. One that the answer leaves out has no leader: who took the others for all would read too
+/// little, and put keys into other partitions.
 fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
+    /// Beyond so many missing ones a number is taken for none: it would cost memory.
+    const MISSING_MAX: i32 = 1000;
     let mut partitions: Vec<PartitionInfo> = topic.partitions.into_iter().filter_map(partition_from_wire).collect();
+    let end = i32::try_from(partitions.len()).unwrap_or(i32::MAX).saturating_add(MISSING_MAX);
+    partitions.retain(|partition| partition.index.get() < end);
+    partitions.sort_by_key(|partition| partition.index);
+    partitions.dedup_by_key(|partition| partition.index);
+    let is_missing = |number: &i32| partitions.binary_search_by_key(number, |partition| partition.index.get()).is_err();
+    let missing: Vec<i32> = (0..partitions.last().map_or(0, |last| last.index.get())).filter(is_missing).collect();
+    let unled = |partition_index| ResponsePartition { partition_index, leader_id: -1, leader_epoch: -1, ..ResponsePartition::default() };
+    partitions.extend(missing.into_iter().map(unled).filter_map(partition_from_wire));
     partitions.sort_by_key(|partition| partition.index);
     let id = Some(topic.topic_id).filter(|id| *id != Uuid::ZERO);
     TopicInfo { name, id, internal: topic.is_internal, partitions }
@@ -204,6 +215,18 @@ mod tests {
 
     fn leader(cluster: &Cluster) -> Option<i32> {
         cluster.topics.get(&name("t"))?.partitions.first()?.leader.map(BrokerId::get)
+    }
+
+    #[test]
+    fn a_topic_has_each_partition_up_to_its_highest_once() {
+        for (numbers, led) in [(&[2, 0, 1][..], "+++"), (&[3, 1], "-+-+"), (&[0, 0], "+"), (&[0, i32::MAX], "+"), (&[-1], ""), (&[], "")] {
+            let partitions = numbers.iter().map(|number| ResponsePartition { partition_index: *number, ..<_>::default() }).collect();
+            let topic = ResponseTopic { name: Some("t".into()), partitions, ..ResponseTopic::default() };
+            let cluster = Cluster::from_wire(MetadataResponse { topics: vec![topic], ..MetadataResponse::default() });
+            let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
+            assert_eq!(partitions.map(|partition| partition.leader.map_or('-', |_| '+')).collect::<String>(), led);
+            assert_eq!(cluster.failed.get("t"), led.is_empty().then_some(&ErrorCode::LeaderNotAvailable), "{numbers:?}");
+        }
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, text};
 use crate::output::{Talk, Unit};
 use crate::report::count_of;
-use crate::session::{self, Session};
+use crate::session::{self, LEADERLESS_MAX, Session};
 use crate::signals::Stop;
 
 /// The longest time that a histogram tells apart, in microseconds.
@@ -256,6 +256,7 @@ impl Place {
         let producer = self.session.enter(|| Producer::new(&self.session.client, move |deliveries| lock(&shared).take(deliveries, began)));
         let mut writer = self.session.wait(producer.topic(&self.topic))?;
         let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
+        consumer.give_up_after(Some(LEADERLESS_MAX));
         let tps = self.partitions()?;
         let positions: Vec<_> = tps.iter().map(|tp| (tp.clone(), Position::Latest)).collect();
         self.session.wait(consumer.assign(&positions))?;

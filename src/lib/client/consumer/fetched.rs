@@ -194,10 +194,11 @@ impl FetchedBatch<'_> {
 
     /// Its records to show, in order, until `see` breaks.
     pub fn for_each<B>(&self, see: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
-        let base = self.unpacked.header().base_offset;
+        let (base, last) = (self.unpacked.header().base_offset, self.unpacked.header().last_offset());
         for record in self.unpacked.records() {
             let record = record.map_err(|error| corrupt(self.tp, Offset::new(base).unwrap_or(self.from), error))?;
-            let offset = Offset::new(self.unpacked.offset_of(&record)).unwrap_or(self.from);
+            // One that claims to lie beyond its batch would be taken for the end of all that is to be read.
+            let offset = Offset::new(self.unpacked.offset_of(&record).min(last)).unwrap_or(self.from);
             if offset < self.from {
                 continue;
             }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::assignor::{Member, assign, user_data};
+use super::pace::Pace;
 use super::protocol::{Subscription, decode_assignment, encode_assignment};
 use super::reading::Board;
 use super::{Event, Position};
@@ -121,7 +122,9 @@ impl Group {
 
     /// Runs until its task is aborted or it cannot go on.
     pub(super) async fn run(mut self) {
+        let mut pace = Pace::default();
         loop {
+            pace.keep().await;
             let step = match self.join().await {
                 Ok(()) => {
                     (self.failures, self.board.state().group_trouble) = (0, None);

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::group::{Wanted, back_off};
+use super::pace::Pace;
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
@@ -95,7 +96,9 @@ impl Member {
 
     /// Runs until its task is aborted or it cannot go on.
     pub(super) async fn run(mut self) {
+        let mut pace = Pace::default();
         loop {
+            pace.keep().await;
             let Err(step) = self.follow().await else { continue };
             match step {
                 Step::Fatal(error) => {

@@ -6,6 +6,7 @@ mod epochs;
 mod fetched;
 mod group;
 mod member;
+mod pace;
 mod reader;
 mod reading;
 mod session;

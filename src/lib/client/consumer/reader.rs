@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::epochs::Epochs;
 use super::fetched::{AbortedRange, Marks};
+use super::pace::{Pace, ROUND_MIN};
 use super::reading::{Board, Reading};
 use super::session::{Ask, Asked, Session};
 use super::{Event, Fetched, Position};
@@ -49,6 +50,8 @@ struct Link {
     busy: bool,
     failures: u32,
     not_before: Option<Instant>,
+    /// Of the answers that brought no record.
+    pace: Pace,
 }
 
 /// What a fetch asked of a partition.
@@ -345,7 +348,7 @@ impl Reader {
             }
         };
         link.failures = 0;
-        link.not_before = None;
+        let mut got_further = false;
         let firsts = wanted.chunk_by(|(_, a), (_, b)| a.ask.topic_id == b.ask.topic_id).filter_map(<[_]>::first);
         let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, wanted)| (wanted.ask.topic_id, tp.topic.clone())).collect();
         let endpoints: Vec<(i32, String)> =
@@ -360,13 +363,20 @@ impl Reader {
                     if partition.records.bytes().is_some_and(|records| !records.is_empty()) {
                         self.links.entry(broker).or_default().session.served(&tp);
                     }
-                    self.on_partition(tp, asked, partition, &endpoints);
+                    got_further |= self.on_partition(tp, asked, partition, &endpoints);
                 }
             }
         }
+        let link = self.links.entry(broker).or_default();
+        if got_further {
+            link.pace = Pace::default();
+        }
+        // An answer that was held back for as long as we asked is never too quick.
+        link.not_before = link.pace.next(Instant::now(), ROUND_MIN.min(self.board.config.fetch_wait_max / 2));
     }
 
-    fn on_partition(&mut self, tp: TopicPartition, asked: Wanted, answer: ResponsePartition, endpoints: &[(i32, String)]) {
+    /// Gives whether records came.
+    fn on_partition(&mut self, tp: TopicPartition, asked: Wanted, answer: ResponsePartition, endpoints: &[(i32, String)]) -> bool {
         let code = ErrorCode::from(answer.error_code);
         let refusal = || ClientError::broker(tp.to_string(), code, None);
         let readable = match code {
@@ -378,16 +388,16 @@ impl Reader {
         // Where a partition changed hands both leaders may have been asked for the same place: what the first one says counts.
         let is_there =
             |reading: &Reading| reading.token == asked.token && reading.sought.is_none() && reading.ahead == Some(asked.ask.offset);
-        let Some(reading) = state.partitions.get_mut(&tp) else { return };
+        let Some(reading) = state.partitions.get_mut(&tp) else { return false };
         reading.end = marks_of(&answer).end(self.board.config.isolation).or(reading.end);
         if !is_there(reading) {
-            return;
+            return false;
         }
         state.heard(&tp, asked.token, readable);
         drop(state);
         match code {
             ErrorCode::None if 0 <= answer.diverging_epoch.epoch => self.on_diverged(&tp, asked, answer.diverging_epoch.end_offset),
-            ErrorCode::None => self.on_records(&tp, asked, answer),
+            ErrorCode::None => return self.on_records(&tp, asked, answer),
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
                 self.board.state().partitions.entry(tp).and_modify(|reading| reading.last_epoch = None);
@@ -410,16 +420,25 @@ impl Reader {
             }
             _ => self.board.unreadable(&tp, asked.token, refusal()),
         }
+        false
     }
 
-    fn on_records(&self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) {
+    /// Gives whether there were any behind the position.
+    fn on_records(&self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) -> bool {
         let mut records = answer.records.bytes().cloned().unwrap_or_default();
         let (mut next, mut epoch) = (asked.ask.offset, asked.ask.last_epoch);
-        let (mut sound_len, mut damage) = (0, None);
+        let (mut sound_len, mut sound_end, mut damage) = (0, Offset::ZERO, None);
         for batch in split_batches(&records) {
-            match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((self.end_of(&batch)?, batch))) {
+            // No checksum covers where a batch begins. One that is out of its place would come twice, or have others passed over.
+            let in_place = |batch: &BatchView<'_>| {
+                let base = batch.header().base_offset;
+                // The mark may be from before the newest batch was read.
+                let is_beyond = next.get() < answer.high_watermark && answer.high_watermark < base;
+                if base < sound_end.get() || is_beyond { Err(format!("a batch says that it begins at {base}")) } else { self.end_of(batch) }
+            };
+            match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((in_place(&batch)?, batch))) {
                 Ok((end, batch)) => {
-                    next = next.max(end);
+                    (next, sound_end) = (next.max(end), end);
                     epoch = LeaderEpoch::new(batch.header().leader_epoch).or(epoch);
                     sound_len += batch.bytes().len();
                 }
@@ -432,13 +451,13 @@ impl Reader {
         if let Some(reason) = damage {
             if next == asked.ask.offset {
                 let error = ClientError::CorruptRecords { tp: tp.clone(), offset: next.get(), reason };
-                return self.board.unreadable(tp, asked.token, error);
+                self.board.unreadable(tp, asked.token, error);
             }
             // What came before the damage is good. The next fetch begins with the damage, and fails unless it was done on the way.
             records.truncate(sound_len);
         }
         if next == asked.ask.offset {
-            return;
+            return false;
         }
         let mut aborted: Vec<AbortedRange> = Vec::new();
         for transaction in answer.aborted_transactions.iter().flatten() {
@@ -446,7 +465,7 @@ impl Reader {
         }
         let mut state = self.board.state();
         let control_shown = state.control_shown;
-        let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
+        let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return false };
         reading.ahead = Some(next);
         reading.last_epoch = epoch;
         let fetched = Fetched {
@@ -462,6 +481,7 @@ impl Reader {
         state.queue(asked.token, fetched);
         drop(state);
         self.board.arrived.notify_one();
+        true
     }
 
     /// One after a batch's last offset, or what is wrong with the batch.
@@ -469,7 +489,7 @@ impl Reader {
         if self.board.config.check_crcs {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
-        let end = batch.header().last_offset().checked_add(1).and_then(Offset::new);
+        let end = batch.header().last_offset().checked_add(1).filter(|end| batch.header().base_offset < *end).and_then(Offset::new);
         end.ok_or_else(|| "no partition has offsets like theirs".to_owned())
     }
 

@@ -77,7 +77,9 @@ impl Sender {
         match code {
             ErrorCode::None => {
                 let append_time = Some(answer.log_append_time_ms).filter(|ms| 0 <= *ms).map(WallMs);
-                self.stored(tp, batch, Stored { base_offset: Offset::new(answer.base_offset), append_time });
+                // Where its records would not fit behind it, it is no offset.
+                let base_offset = Offset::new(answer.base_offset).filter(|base| base.get() < i64::MAX - i64::from(i32::MAX));
+                self.stored(tp, batch, Stored { base_offset, append_time });
             }
             // It was stored before, too long ago for the broker to know where.
             ErrorCode::DuplicateSequenceNumber => self.stored(tp, batch, Stored { base_offset: None, append_time: None }),

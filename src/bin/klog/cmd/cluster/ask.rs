@@ -59,7 +59,7 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }))?;
         return verdict();
     }
-    talk.line(format!("cluster {}", cluster.id))?;
+    talk.line(format!("cluster {}", cluster.id.escape_debug()))?;
     report.finish()?;
     if let Some(quorum) = &quorum {
         talk.line("")?;

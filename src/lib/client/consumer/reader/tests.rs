@@ -194,6 +194,42 @@ fn offsets_that_no_log_has_are_corrupt_records() {
 }
 
 #[test]
+fn a_batch_that_is_out_of_its_place_ends_what_is_read() {
+    for (bases, high_watermark, expected) in [
+        (&[0, 1, 0, 1][..], 9, Some(2)),
+        (&[0, 1 << 40, 2], 9, Some(1)),
+        (&[10], 9, None),
+        (&[-5], 9, None),
+        // A log that was compacted, and brokers whose marks are late or missing.
+        (&[3, 8], 8, Some(9)),
+        (&[0, 1, 2], 1, Some(3)),
+        (&[5], -1, Some(6)),
+    ] {
+        let (mut reader, broker, wanted) = asked();
+        let mut response = answer(bases.iter().copied().flat_map(batch).collect());
+        response.responses[0].partitions[0].high_watermark = high_watermark;
+        reader.on_fetched(broker, wanted, Ok(response));
+        let next = match reader.board.take() {
+            Some(Event::Records(fetched)) => Some(fetched.next_offset().get()),
+            Some(Event::Failed { error: ClientError::CorruptRecords { .. }, .. }) => None,
+            other => panic!("{bases:?}: {other:?}"),
+        };
+        assert_eq!(next, expected, "{bases:?}");
+    }
+}
+
+#[test]
+fn a_broker_that_answers_at_once_with_nothing_is_not_asked_as_fast() {
+    let (mut reader, broker, wanted) = asked();
+    let mut waits_after = |records| {
+        reader.on_fetched(broker, wanted.clone(), Ok(answer(records)));
+        reader.links[&broker].not_before.is_some()
+    };
+    assert!((0..1000).any(|_| waits_after(Vec::new())));
+    assert!(!waits_after(batch(0)));
+}
+
+#[test]
 fn what_comes_before_a_damaged_batch_is_read() {
     let (mut reader, broker, mut wanted) = asked();
     let mut damaged = batch(2);
