@@ -118,6 +118,13 @@ fn settings_that_could_not_hold_are_refused() {
     for (settings, told) in [
         (&["log.cleaner.min.compaction.lag.ms=2", "log.cleaner.max.compaction.lag.ms=1"][..], "must not be more than"),
         (&["group.consumer.session.timeout.ms=3000"], "at least 45000 (group.consumer.min.session.timeout.ms)"),
+        (
+            &["group.consumer.min.session.timeout.ms=1", "group.consumer.session.timeout.ms=5000"],
+            "more than consumer.heartbeat.interval.ms",
+        ),
+        (&["group.consumer.assignors=com.example.Mine"], "one of: uniform, range"),
+        (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
+        (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "klog has no com.example"),
         (&["max.connections.per.ip=0"], "lets no address in"),
         (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
     ] {

@@ -178,6 +178,19 @@ impl GroupConsumerConfig {
             Ok(_) | Err(_) => Ok(()),
         }
     }
+
+    /// Whether the members of a group with these settings of its `own` report before they are dropped.
+    pub fn check_together(layers: &Layers<'_>, own: &Settings) -> Result<(), ConfigError> {
+        let value = |name| key(Scope::Group, name).and_then(|key| layers.own(key, own));
+        match (value("consumer.session.timeout.ms"), value("consumer.heartbeat.interval.ms")) {
+            (Some(Value::Number(session)), Some(Value::Number(heartbeat))) if session <= heartbeat => Err(ConfigError::NotAllowed {
+                name: "consumer.session.timeout.ms",
+                value: session.to_string(),
+                allowed: format!("Value must be more than consumer.heartbeat.interval.ms ({heartbeat})"),
+            }),
+            _ => Ok(()),
+        }
+    }
 }
 
 impl BrokerConfig {
@@ -200,7 +213,8 @@ impl BrokerConfig {
                 ConfigError::NotAllowed { value, allowed, .. } => ConfigError::NotAllowed { name, value, allowed },
                 other => other,
             })
-        })
+        })?;
+        GroupConsumerConfig::check_together(&layers, &none)
     }
 
     /// Whether a node can work with what holds for it: somebody can connect, if only to take a setting back, and topics can be made.
@@ -349,7 +363,7 @@ mod tests {
 
     #[test]
     fn an_address_may_have_a_limit_of_its_own() {
-        let set = [("max.connections.per.ip", "5"), ("max.connections.per.ip.overrides", "127.0.0.1:7, ::1:0")];
+        let set = [("max.connections.per.ip", "5"), ("max.connections.per.ip.overrides", "::ffff:127.0.0.1:7, ::1:0")];
         let fixed = BrokerConfig::fixed(&set.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         let none = Settings::new();
         let config = BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed });

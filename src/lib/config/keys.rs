@@ -91,6 +91,10 @@ macro_rules! table {
 /// Kafka's name for "consumers read from a replica in their own rack" (KIP-392).
 pub(super) const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
+/// With another one, rules would be about names that nobody has here.
+const PRINCIPAL_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+
+const ASSIGNORS: Rule = Rule::Each(&["uniform", "range"]);
 const CODECS: Rule = Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
 const POLICIES: Rule = Rule::Each(&["compact", "delete"]);
 const STAMPS: Rule = Rule::OneOf(&["CreateTime", "LogAppendTime"]);
@@ -107,7 +111,7 @@ const FROM_OTHER: Rule = Rule::AtLeast(-2);
 pub static KEYS: &[Key] = table! {
     Topic "cleanup.policy" List = "delete", POLICIES, live < "log.cleanup.policy"; "What happens to old segments: 'delete' drops them by age and size, 'compact' keeps the last record of each key; both may be set, or none."
     Topic "compression.gzip.level" Int = "-1", Rule::Level { from: 1, to: 9, or: Some(-1) }, live < "compression.gzip.level"; "The gzip level, where compression.type is gzip; -1 is the library's own choice."
-    Topic "compression.lz4.level" Int = "9", Rule::Between(1, 17), live < "compression.lz4.level"; "The lz4 level, where compression.type is lz4."
+    Topic "compression.lz4.level" Int = "9", Rule::Between(1, 17), live < "compression.lz4.level"; "The lz4 level, where compression.type is lz4. klog has the fastest one only."
     Topic "compression.type" Text = "producer", CODECS, live < "compression.type"; "The codec in which batches are stored; 'producer' keeps each batch as it was sent."
     Topic "compression.zstd.level" Int = "3", Rule::Between(-131_072, 22), live < "compression.zstd.level"; "The zstd level, where compression.type is zstd."
     Topic "delete.retention.ms" Long = "86400000", FROM_0, live < "log.cleaner.delete.retention.ms"; "How long a compacted topic keeps the marker of a deleted key, in milliseconds."
@@ -164,7 +168,7 @@ pub static KEYS: &[Key] = table! {
     Broker "fetch.max.bytes" Int = "57671680", Rule::AtLeast(1024), fixed; "The most that one fetch answers, in bytes; klog stops at 512 MiB."
     Broker "follower.replication.throttled.rate" Long = NEVER, FROM_0, live; "What followers on the node that are not in sync take together at most, in bytes a second, where follower.replication.throttled.replicas names them."
     Broker "group.consumer.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live; "How much time lies between two assignments of a group of the new protocol, in milliseconds."
-    Broker "group.consumer.assignors" List = "uniform,range", ANY, fixed; "Assignors of the new group protocol, the default first."
+    Broker "group.consumer.assignors" List = "uniform,range", ASSIGNORS, fixed; "Assignors of the new group protocol, the default first."
     Broker "group.consumer.heartbeat.interval.ms" Int = "5000", FROM_1, fixed; "How often a member of the new group protocol reports, in milliseconds."
     Broker "group.consumer.max.heartbeat.interval.ms" Int = "15000", FROM_1, fixed; "The largest consumer.heartbeat.interval.ms."
     Broker "group.consumer.max.session.timeout.ms" Int = "60000", FROM_1, fixed; "The largest consumer.session.timeout.ms."
@@ -181,7 +185,7 @@ pub static KEYS: &[Key] = table! {
     Broker "inter.broker.listener.name" Text = null, ANY, fixed; "The listener between nodes. klog has one of its own for them."
     Broker "leader.imbalance.check.interval.seconds" Long = "300", FROM_1, fixed; "How often leaders are checked against preferred replicas, in seconds."
     Broker "leader.replication.throttled.rate" Long = NEVER, FROM_0, live; "What leaders on the node give together at most to followers that are not in sync, in bytes a second, where leader.replication.throttled.replicas names them."
-    Broker "listener.security.protocol.map" Text = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", ANY, live; "Which listener speaks which security protocol. klog has one for clients: ssl.keystore.location and sasl.enabled.mechanisms say what it speaks."
+    Broker "listener.security.protocol.map" Text = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", ANY, live; "Which listener speaks which security protocol. In klog ssl.keystore.location and sasl.enabled.mechanisms say that; a node does not start where this says otherwise of its listener."
     Broker "listeners" List = "PLAINTEXT://:9092", ANY, fixed; "The addresses that are listened on."
     Broker "log.cleaner.backoff.ms" Long = "15000", FROM_0, live; "How long compaction rests when there is nothing to compact, in milliseconds."
     Broker "log.cleaner.dedupe.buffer.size" Long = "134217728", ANY, live; "Memory for the keys of one compaction, in bytes. klog has a limit of its own."
@@ -245,7 +249,7 @@ pub static KEYS: &[Key] = table! {
     Broker "offsets.topic.num.partitions" Int = "50", PARTITIONS, fixed; "Partitions of __consumer_offsets."
     Broker "offsets.topic.replication.factor" Short = "3", FROM_1, fixed; "Replicas of __consumer_offsets; fewer where there are fewer nodes."
     Broker "offsets.topic.segment.bytes" Int = "104857600", FROM_1, fixed; "The segment size of __consumer_offsets."
-    Broker "principal.builder.class" Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", ANY, fixed; "Who a connection is. klog knows it by itself."
+    Broker "principal.builder.class" Class = PRINCIPAL_BUILDER, Rule::OneOf(&[PRINCIPAL_BUILDER]), fixed; "Who a connection is. klog knows it by itself."
     Broker "process.roles" List = "", ANY, fixed; "The roles of the node. klog's have both."
     Broker "producer.id.expiration.ms" Int = "86400000", FROM_1, live; "After which time the state of a silent producer is forgotten, in milliseconds."
     Broker "queued.max.request.bytes" Long = "-1", ANY, fixed; "While clients' requests of so many bytes are arriving, further ones wait; -1 is no limit. klog counts and holds back those of more than 256 KiB."
@@ -263,7 +267,7 @@ pub static KEYS: &[Key] = table! {
     Broker "replica.selector.class" Text = null, Rule::OneOf(&["org.apache.kafka.common.replica.LeaderSelector", RACK_AWARE]), fixed; "Which replica a consumer reads from: the leader, or with org.apache.kafka.common.replica.RackAwareReplicaSelector one in sync in its own rack (client.rack), which shows new records up to replica.fetch.wait.max.ms later."
     Broker "request.timeout.ms" Int = "30000", ANY, fixed; "How long a node waits for another's answer, in milliseconds. klog has a limit of its own for each kind of question."
     Broker "sasl.enabled.mechanisms" List = "GSSAPI", ANY, fixed; "The SASL mechanisms that are offered. Set, clients have to log in; klog has PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512."
-    Broker "security.inter.broker.protocol" Text = "PLAINTEXT", ANY, fixed; "The security protocol between nodes. klog's prove to each other that they know the cluster's secret."
+    Broker "security.inter.broker.protocol" Text = "PLAINTEXT", ANY, fixed; "The security protocol between nodes. klog's prove to each other that they know the cluster's secret, and speak no TLS: a node of a cluster does not start where this asks for that."
     Broker "share.coordinator.state.topic.min.isr" Short = "2", FROM_1, fixed; "min.insync.replicas of the state of share groups, which klog does not have."
     Broker "share.coordinator.state.topic.replication.factor" Short = "3", FROM_1, fixed; "Replicas of the state of share groups, which klog does not have."
     Broker "socket.listen.backlog.size" Int = "50", FROM_1, fixed; "Connections that wait to be accepted at most. klog leaves it to the system."

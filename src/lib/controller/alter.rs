@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::{self, BrokerConfig, ConfigError, Key, Kind, Layers, Scope, Settings};
+use crate::config::{self, BrokerConfig, ConfigError, GroupConsumerConfig, Key, Kind, Layers, Scope, Settings};
 use crate::types::limits::TEXT_BYTES_MAX;
 
 use super::command::{Change, ConfigChange, Operation, Resource};
@@ -58,6 +58,11 @@ fn one(image: &ClusterImage, change: &ConfigChange, rules: &Rules<'_>, records: 
         // What was set when the node allowed more is not the business of who changes something else.
         let set = changed.iter().filter_map(|name| Some((name, after.get(*name)?)));
         set.into_iter().try_for_each(|(name, value)| rules.config.group_consumer.check(name, value))?;
+        let none = Settings::new();
+        let together = |own| GroupConsumerConfig::check_together(&Layers { node: &none, cluster: &none, fixed: rules.fixed }, own);
+        if together(&after) != together(before) {
+            together(&after)?;
+        }
     }
     records.extend(changed.into_iter().map(|name| setting(image, resource, name, after.get(name).cloned())));
     Ok(Altered)

@@ -213,6 +213,7 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
     if given.internal_listen.is_none() && !given.peers.as_ref().is_some_and(names_others) {
         return Ok(());
     }
+    kafka_keys::check_between_nodes(&config.settings)?;
     given.peers.iter().try_for_each(|peers| can_elect(config, peers))?;
     let internal_listen = given.internal_listen.ok_or_else(|| {
         let named = if is_named_by_kafka { "controller.quorum.voters" } else { "--peers" };
@@ -431,6 +432,9 @@ mod tests {
         check("controller.quorum.voters=1@localhost:9093", "alone");
         check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "0.0.0.0:9092 localhost:9092 0.0.0.0:9093");
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
+        check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "asks for TLS between nodes");
+        check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names asks for TLS");
+        check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "names PLAINTEXT, which is to speak SASL_SSL");
         check("controller.quorum.bootstrap.servers=localhost:9193", "names localhost:9193");
     }
 

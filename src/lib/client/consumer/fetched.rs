@@ -320,6 +320,15 @@ mod tests {
     }
 
     #[test]
+    fn no_record_lies_beyond_its_batch() {
+        /// Where a batch says how far its last offset is from its first.
+        const LAST_DELTA: Range<usize> = 23..27;
+        let mut short = batch(5, &["a", "b"], Compression::None, None);
+        short[LAST_DELTA].fill(0);
+        check(&[short], 5, &[], Isolation::ReadCommitted, &[(5, "a"), (5, "b")]);
+    }
+
+    #[test]
     fn records_before_the_position_are_skipped_in_every_codec() {
         for compression in Compression::ALL {
             let batches = [batch(5, &["a", "b"], compression, None), batch(7, &["c", "d"], compression, None)];

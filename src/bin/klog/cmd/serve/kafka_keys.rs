@@ -50,15 +50,29 @@ impl Listeners {
 
 /// What a listener speaks goes by its name in Kafka. In klog other settings say that, and nobody is to listen without the TLS that was named.
 fn check_protocol(set: &Settings, key: &str, name: &str) -> Result<(), Failure> {
-    let mut pairs = items_of(set, "listener.security.protocol.map").filter_map(|pair| pair.split_once(':'));
-    let mapped = pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map(|(_, protocol)| protocol.trim());
-    let spoken = security_protocol(set);
-    if mapped.unwrap_or(name).eq_ignore_ascii_case(spoken) {
+    let (protocol, spoken) = (protocol_of(set, name), security_protocol(set));
+    if protocol.eq_ignore_ascii_case(spoken) {
         return Ok(());
     }
-    let meaning = mapped.filter(|protocol| *protocol != name).map(|protocol| format!(", which is to speak {protocol}")).unwrap_or_default();
+    let meaning = if protocol == name { String::new() } else { format!(", which is to speak {protocol}") };
     Err(Failure::usage(format!("{key} names {name}{meaning}, and this node's one listener is {spoken}"))
         .hint("ssl.keystore.location makes it speak TLS, sasl.enabled.mechanisms ask for a login; --listen and --advertise take no name"))
+}
+
+/// The same for what nodes say to each other, which is never in TLS.
+pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
+    for key in ["security.inter.broker.protocol", "inter.broker.listener.name", "controller.listener.names"] {
+        if items_of(set, key).any(|name| protocol_of(set, name).to_ascii_uppercase().ends_with("SSL")) {
+            return Err(Failure::usage(format!("{key} asks for TLS between nodes, and klog has none there"))
+                .hint("without that key they know each other by the cluster's secret, and records travel in clear"));
+        }
+    }
+    Ok(())
+}
+
+fn protocol_of<'a>(set: &'a Settings, name: &'a str) -> &'a str {
+    let mut pairs = items_of(set, "listener.security.protocol.map").filter_map(|pair| pair.split_once(':'));
+    pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
 }
 
 /// Where Kafka would look for its controllers (KIP-853).
