@@ -228,6 +228,8 @@ fn a_transaction_whose_id_is_hidden_is_not_torn() {
     guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "--txn-id '*'");
     guarded.ok("admin", &words("acl add describe --user bob --txn-id *"), "");
     guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "does not hang");
+    guarded.ok("admin", &words("acl add describe --user bob --txn-id x* --deny"), "");
+    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "is not known");
 }
 
 /// The codes are those of Apache Kafka 4.3.1.

@@ -22,7 +22,12 @@ struct Follower {
 
 impl Follower {
     fn start(from: &str, to: &Node) -> Follower {
-        Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from, to.address(), "--follow", "--groups", "g"]))
+        let mut follower =
+            Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from, to.address(), "--follow", "--groups", "g"]));
+        // Not every test has that group.
+        let says = std::mem::replace(&mut follower.says, Box::new(std::iter::empty()));
+        follower.says = Box::new(says.filter(|line| !line.contains("no group of the source matches 'g'")));
+        follower
     }
 
     fn of(command: &mut Command) -> Follower {

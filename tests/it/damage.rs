@@ -1,9 +1,10 @@
 //! Data folders after accidents: a start destroys nothing that is whole, and says what is missing.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
@@ -98,6 +99,23 @@ fn whole_records_behind_damage_are_not_cut_off() {
         data.repair();
         keys_are(&data.start(&[]), "0", left);
     }
+}
+
+/// One that ended would hand the partition on, and end the next member with it.
+#[test]
+fn a_member_reads_on_beside_a_damaged_partition() {
+    let data = Data::of_segments();
+    write_at(&data.file(0, "log"), 1000, b"?");
+    let node = data.start(&[]);
+    ok(&node, &["topic", "create", "u"], b"");
+    let mut member = Command::new(env!("CARGO_BIN_EXE_klog"));
+    member.args(["-b", node.address(), "consume", "t", "u", "-g", "g", "-o", "start", "-c", "1", "--timeout", "50s"]);
+    let mut member = member.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut told = BufReader::new(member.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(told.any(|line| line.contains("cannot be read")));
+    ok(&node, &["produce", "u"], b"later\n");
+    let output = member.wait_with_output().unwrap();
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"later\n"[..]));
 }
 
 #[test]

@@ -22,7 +22,7 @@ enum Kind {
 /// Verbs, their rules, and what else there is to say about topics.
 type Needs = (&'static [&'static str], &'static [Rule], &'static str);
 
-const TARGET: &str = "; that is for the source, and the target needs `create write alter-configs`";
+const TARGET: &str = "; that is for the source, and the target needs `create write`, a mirror's also `read alter alter-configs`";
 
 /// `read`, `write`, `delete` and `alter` bring `describe` with them, and `alter-configs` brings `describe-configs`.
 const NEEDS: &[Needs] = {
@@ -46,8 +46,8 @@ const NEEDS: &[Needs] = {
         (&["txn"], &[(Topic, "read"), (Txn, "describe")], ""),
         (&["cluster info", "cluster quorum", "user list", "acl list"], &[(Cluster, "describe")], ""),
         (&["user", "acl"], &[(Cluster, "alter")], ""),
-        (&["config get", "config describe", "quota list"], &[(Cluster, "describe-configs"), (Group, "describe-configs")], ""),
-        (&["config", "quota"], &[(Cluster, "alter-configs"), (Group, "alter-configs")], ""),
+        (&["config get", "config describe", "quota list"], &[(Cluster, "describe-configs")], ""),
+        (&["config", "quota"], &[(Cluster, "alter-configs")], ""),
         (&["bench"], &[(Topic, "read write")], "; without -t it makes a topic, and needs `create delete`, too"),
     ]
 };

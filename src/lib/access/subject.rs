@@ -32,12 +32,28 @@ fn written(name: &X509Name<'_>) -> Option<String> {
 }
 
 fn named(name: &AttributeTypeAndValue<'_>) -> Option<String> {
-    let kind = name.attr_type().to_id_string();
+    let kind = dotted(name.attr_type().as_bytes());
     let word = WORDS.iter().find(|(number, _)| *number == kind).map(|(_, word)| *word);
     Some(match word.zip(str::from_utf8(name.as_slice()).ok()) {
         Some((word, text)) => format!("{word}={}", escaped(text)),
         None => name.attr_value().to_der_vec().ok()?.iter().fold(format!("{kind}=#"), |shown, byte| format!("{shown}{byte:02x}")),
     })
+}
+
+/// A kind's number as it is written: seven bits a byte, and the first two parts in one. The crate's own text is wrong from 2.40 on.
+fn dotted(kind: &[u8]) -> String {
+    let (mut parts, mut part) = (Vec::new(), 0_u128);
+    for byte in kind {
+        part = part << 7 | u128::from(byte & 0x7f);
+        if byte & 0x80 == 0 {
+            match parts.is_empty() {
+                true => parts.extend([(part / 40).min(2), part - (part / 40).min(2) * 40]),
+                false => parts.push(part),
+            }
+            part = 0;
+        }
+    }
+    parts.iter().map(u128::to_string).collect::<Vec<_>>().join(".")
 }
 
 fn escaped(text: &str) -> String {
@@ -189,6 +205,7 @@ mod tests {
         check(&[(organization, "A, B"), (common, " x")], "CN=\\ x,O=A\\, B");
         check(&[(common, "svc=a#b\0")], "CN=svc\\=a\\#b\\00");
         check(&[(mail, "a@b")], "1.2.840.113549.1.9.1=#0c03614062");
+        check(&[(&[0x88, 0x37, 1], "x")], "2.999.1=#0c0178");
         assert_eq!(subject_of(&subject(&[(common, "client")])), None, "a name is no certificate");
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
 use crate::log::FolderError;
-use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_PERIOD};
+use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
 
@@ -115,8 +115,8 @@ pub struct Notices {
 struct State {
     /// There are no more than folders, files, nodes, errors of the system and reasons to send a client away.
     known: BTreeSet<String>,
-    /// The denials that were told lately, and when the first of them was.
-    denials: Option<(Instant, BTreeSet<String>)>,
+    /// The denials that were told lately, each with its user, and when the first of them was.
+    denials: Option<(Instant, BTreeSet<(String, String)>)>,
     unsaid: Vec<String>,
 }
 
@@ -159,15 +159,21 @@ impl Notices {
         denials.take_if(|(since, _)| DENIALS_TOLD_PERIOD <= now.saturating_duration_since(*since));
         let (_, told) = denials.get_or_insert_with(|| (now, BTreeSet::new()));
         // Where klog is a library, there may be nobody who takes them.
-        if DENIALS_TOLD_MAX <= told.len().max(unsaid.len()) {
+        if DENIALS_TOLD_MAX <= unsaid.len() || DENIALS_TOLD_MAX <= told.len() {
             return;
         }
         let (user, host, operation, kind) = (asker.user, asker.host, operation.name(), kind.name());
+        // One user does not take the turn of all others.
+        let last = match DENIALS_TOLD_OF_USER_MAX - told.iter().filter(|(whose, _)| whose == user).count() {
+            0 => return,
+            1 => "; more of this user are not told for now",
+            _ => "",
+        };
         // No topic has a longer name.
         let line =
             format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'").replace(char::is_control, "?");
-        if told.insert(line.clone()) {
-            unsaid.push(line);
+        if told.insert((user.to_owned(), line.clone())) {
+            unsaid.push(line + last);
             self.added.notify_one();
         }
     }
@@ -190,14 +196,17 @@ mod tests {
     #[test]
     fn denials_are_told_and_fill_no_log() {
         let (notices, began) = (Notices::default(), Instant::now());
-        let deny = |now, name: &str| {
-            let asker = Asker { user: "bob", host: "10.0.0.7" };
+        let deny_to = |user: &str, now, name: &str| {
+            let asker = Asker { user, host: "10.0.0.7" };
             notices.denied(now, Denial { asker, operation: AclOperation::Read, kind: ResourceKind::Group, name });
         };
+        let deny = |now, name: &str| deny_to("bob", now, name);
         ["a\nb", "a\nb"].into_iter().for_each(|name| deny(began, name));
         assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a?b'"]);
         (0..1000).for_each(|number| deny(began, &number.to_string()));
-        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX - 1);
+        assert_eq!(notices.take().len(), DENIALS_TOLD_OF_USER_MAX - 1);
+        (0..1000).for_each(|number| deny_to(&number.to_string(), began, "a"));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX - DENIALS_TOLD_OF_USER_MAX);
         deny(began + DENIALS_TOLD_PERIOD, "0");
         assert_eq!(notices.take().len(), 1);
         (2..1000).for_each(|period| deny(began + DENIALS_TOLD_PERIOD * period, "0"));

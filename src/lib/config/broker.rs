@@ -299,7 +299,7 @@ impl BrokerConfig {
             group_consumer: GroupConsumerConfig {
                 served: list("group.coordinator.rebalance.protocols").iter().any(|protocol| protocol == "consumer"),
                 members_max: count("group.consumer.max.size"),
-                assignors: list("group.consumer.assignors"),
+                assignors: list("group.consumer.assignors").iter().map(|name| assignor(name)).collect(),
                 migration_policy: text("group.consumer.migration.policy").unwrap_or_default(),
                 session_ms_min: ms("group.consumer.min.session.timeout.ms"),
                 session_ms_max: ms("group.consumer.max.session.timeout.ms"),
@@ -339,6 +339,11 @@ impl BrokerConfig {
     pub fn connections_max_of(&self, address: IpAddr) -> usize {
         self.connections_per_address.get(&address).copied().unwrap_or(self.connections_per_address_max)
     }
+}
+
+/// An assignor's name, of that or of its class.
+fn assignor(name: &str) -> String {
+    name.rsplit('.').next().unwrap_or(name).trim_end_matches("Assignor").to_ascii_lowercase()
 }
 
 impl Default for BrokerConfig {
@@ -395,6 +400,12 @@ mod tests {
         let (none, mut fixed) = (Settings::new(), Settings::new());
         set.iter().for_each(|text| crate::config::set(&mut fixed, text).expect("a setting"));
         BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
+    }
+
+    #[test]
+    fn an_assignor_may_be_named_by_its_class() {
+        let set = "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor,uniform";
+        assert_eq!(read(&[set]).group_consumer.assignors, ["range", "uniform"]);
     }
 
     /// A follower would drop the connection and ask for the same again.

@@ -94,7 +94,12 @@ pub(super) const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareRe
 /// With another one, rules would be about names that nobody has here.
 const PRINCIPAL_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 
-const ASSIGNORS: Rule = Rule::Each(&["uniform", "range"]);
+const ASSIGNORS: Rule = Rule::Each(&[
+    "uniform",
+    "range",
+    "org.apache.kafka.coordinator.group.assignor.UniformAssignor",
+    "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
+]);
 const CODECS: Rule = Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
 const POLICIES: Rule = Rule::Each(&["compact", "delete"]);
 const STAMPS: Rule = Rule::OneOf(&["CreateTime", "LogAppendTime"]);

@@ -122,6 +122,8 @@ pub const ACLS_REPEATED_MAX: usize = 10_000;
 /// What one commit writes beside its metadata, in bytes: each offset repeats the names of its group and topic. Kafka's default is an eighth of it.
 pub const COMMIT_BYTES_MAX: usize = 8 << 20;
 /// Different denials that a node tells its operator of in one [`DENIALS_TOLD_PERIOD`].
-pub const DENIALS_TOLD_MAX: usize = 30;
+pub const DENIALS_TOLD_MAX: usize = 100;
+/// Those of one user among them.
+pub const DENIALS_TOLD_OF_USER_MAX: usize = 10;
 /// After this long a denial is told again.
 pub const DENIALS_TOLD_PERIOD: std::time::Duration = std::time::Duration::from_secs(60);

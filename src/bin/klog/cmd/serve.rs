@@ -149,6 +149,7 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
             take(&mut config, &mut given, flag, value).map_err(Failure::usage)?;
         }
     }
+    given.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
     take_listeners(&mut config, &mut given)?;
     joined(&mut config, given)?;
     if let Some(name) = matches.get_one::<String>("first-user") {
@@ -179,10 +180,17 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
     let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
     // No host is every address of the machine.
     let everywhere = |address: &str| if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
-    let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id);
+    // The only voter names nobody else; who gives it a secret expects others to join.
+    let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id || given.secret.is_some());
+    // An address without a host says no more than the listener does.
+    let says_more = |told: &&str| !told.starts_with(':') || bound.clients.as_deref().is_none_or(|bound| !bound.ends_with(told));
     let open = [
         ("listeners", "listen", bound.clients.as_deref().filter(|_| !given.listens).map(everywhere)),
-        ("advertised.listeners", "advertise", told.clients.filter(|_| config.advertise.is_none())),
+        (
+            "advertised.listeners",
+            "advertise",
+            told.clients.as_deref().filter(says_more).filter(|_| config.advertise.is_none()).map(str::to_owned),
+        ),
         (
             "listeners",
             "internal-listen",
@@ -195,7 +203,8 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
     }
     // Nodes that were meant to be one cluster must not run as one each.
     let is_own = |address: &str| {
-        let is_here = |own: &str| host_of(address).is_some_and(is_loopback) && own.rsplit(':').next() == address.rsplit(':').next();
+        let is_ours = |host: &str| is_loopback(host) || told.clients.as_deref().and_then(host_of) == Some(host);
+        let is_here = |own: &str| host_of(address).is_some_and(is_ours) && own.rsplit(':').next() == address.rsplit(':').next();
         told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };
     match kafka_keys::controllers(&config.settings).find(|address| given.peers.is_none() && !is_own(address)) {
@@ -220,8 +229,7 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
         Failure::usage(format!("{named} names other nodes, and they do not know where to reach this one"))
             .hint("--internal-listen HOST:PORT")
     })?;
-    let secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
-    let secret = secret.as_deref().and_then(Secret::new).ok_or_else(|| {
+    let secret = given.secret.as_deref().and_then(Secret::new).ok_or_else(|| {
         Failure::usage("a node that others join needs the secret of its cluster")
             .hint(format!("{SECRET} in the environment, or `secret:` in the file of -c"))
     })?;
@@ -410,18 +418,18 @@ mod tests {
         controller.listener.names=CONTROLLER
         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
         share.coordinator.state.topic.replication.factor=1
-        share.coordinator.state.topic.min.isr=1
-        secret=s";
+        share.coordinator.state.topic.min.isr=1";
 
     #[test]
     fn a_node_starts_from_the_file_that_kafka_comes_with() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("server.properties");
         let check = |more: &str, expected: &str| {
-            std::fs::write(&file, format!("{AS_KAFKA_COMES}\n{more}")).expect("writes");
+            let secret = if expected.ends_with("alone") { "" } else { "secret=s" };
+            std::fs::write(&file, format!("{AS_KAFKA_COMES}\n{secret}\n{more}")).expect("writes");
             let got = config(&["-c", file.to_str().expect("a name")]).map(|config| {
-                let (told, others) = (config.advertise.expect("an address"), config.cluster.map(|cluster| cluster.internal_listen));
-                format!("{} {}:{} {}", config.listen, told.host, told.port, others.as_deref().unwrap_or("alone"))
+                let told = config.advertise.map_or("-".to_owned(), |told| format!("{}:{}", told.host, told.port));
+                format!("{} {told} {}", config.listen, config.cluster.map_or("alone".to_owned(), |cluster| cluster.internal_listen))
             });
             assert!(got.as_ref().unwrap_or_else(|error| error).contains(expected), "{more}: {got:?}");
         };
@@ -429,7 +437,10 @@ mod tests {
         check("listen=a:1\nadvertise=b:2", "a:1 b:2 alone");
         check("listen=a:1\nlisteners=PLAINTEXT://c:3", "c:3 localhost:9092 alone");
         check("advertised.listeners=PLAINTEXT://a:1", "0.0.0.0:9092 a:1 alone");
+        check("advertised.listeners=PLAINTEXT://:9092", "0.0.0.0:9092 - alone");
+        check("advertised.listeners=PLAINTEXT://kafka:9092\ncontroller.quorum.bootstrap.servers=kafka:9093", "kafka:9092 alone");
         check("controller.quorum.voters=1@localhost:9093", "alone");
+        check("controller.quorum.voters=1@localhost:9093", "0.0.0.0:9093");
         check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "0.0.0.0:9092 localhost:9092 0.0.0.0:9093");
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
         check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "asks for TLS between nodes");

@@ -18,7 +18,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, Consumer, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
+use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::cmd::place;
@@ -403,9 +403,10 @@ impl Reading<'_> {
     }
 
     /// One partition cannot be read. Without any broker none can, and who sets `auto.offset.reset=none` wants to hear of a group without
-    /// positions before anything else happens. A member that follows would keep the partition from the others of its group for good.
+    /// positions before anything else happens. A member that follows, and is not let in, would keep the partition for good from those that are.
     fn fail(&mut self, tp: &TopicPartition, error: ClientError, plan: &mut Plan) -> Result<(), ClientError> {
-        let keeps_it = self.in_group && !plan.has_end() && !matches!(error, ClientError::UnknownTopic { .. });
+        let is_not_let_in = matches!(error, ClientError::Login { .. }) || error.code() == Some(ErrorCode::TopicAuthorizationFailed);
+        let keeps_it = self.in_group && !plan.has_end() && is_not_let_in;
         if keeps_it || matches!(error, ClientError::NoBroker { .. } | ClientError::NoOffset { .. }) {
             return Err(error);
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ActiveProducer, ClientError, ErrorCode, TransactionFilter, TransactionInfo};
+use klog::client::{ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter, TransactionInfo};
 use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
@@ -80,9 +80,22 @@ pub fn still_open(session: &Session, mut open: Vec<Open>) -> Result<Vec<Open>, C
 }
 
 /// Whether there can be transactional ids that coordinators keep from us: their lists leave those out without a word. They tell by
-/// refusing a question about one that nobody has.
+/// refusing a question about one: of each that an access rule names, as far as we may read those, and of one that none does.
 pub fn some_are_hidden(session: &Session) -> Result<bool, ClientError> {
-    let asked = session.wait(session.client.admin().describe_transactions(&[format!("{:016x}", fastrand::u64(..))]))?;
+    let admin = session.client.admin();
+    let rules = match session.wait(admin.describe_acls()) {
+        Ok(rules) => rules,
+        // Hosted brokers keep rules of their own.
+        Err(error) if !error.is_retriable() => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let any = format!("{:016x}", fastrand::u64(..));
+    let named = rules.into_iter().filter(|acl| acl.kind == ResourceKind::TransactionalId).map(|acl| match acl.pattern {
+        PatternType::Literal => acl.name,
+        PatternType::Prefixed => acl.name + &any,
+    });
+    let ids: BTreeSet<String> = named.chain([any.clone()]).collect();
+    let asked = session.wait(admin.describe_transactions(&Vec::from_iter(ids)))?;
     Ok(asked.iter().any(|(_, info)| info.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed))))
 }
 
