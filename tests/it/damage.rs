@@ -507,6 +507,40 @@ fn a_wrong_epoch_sends_no_reader_back() {
 }
 
 #[test]
+fn a_wrong_offset_deletes_no_segments() {
+    // One bit in the last batch of a closed segment, which a start reads again after a crash, or for want of an index.
+    for (byte, has_index) in [(6, true), (0, true), (0, false)] {
+        let data = Data::of_segments();
+        write_at(&data.file(3, "log"), 2 * 300_073 + byte, &[0x40]);
+        match has_index {
+            true => [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"]
+                .into_iter()
+                .for_each(|name| fs::remove_file(data.path(name)).unwrap()),
+            false => fs::remove_file(data.file(3, "index")).unwrap(),
+        }
+        data.fails("serve --listen 127.0.0.1:0 --data", "whole records follow: klog log repair");
+        data.repair();
+        keys_are(&data.start(&[]), "0", "12345789");
+    }
+}
+
+#[test]
+fn compaction_goes_by_no_wrong_offset() {
+    for wrong in [0x80, 0x40] {
+        let data = Data::of_segments();
+        write_at(&data.file(0, "log"), 300_073, &[wrong]);
+        has_said(&data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]), "is damaged at byte 300073: offset");
+    }
+}
+
+#[test]
+fn a_segment_beyond_all_offsets_is_named() {
+    let data = Data::of_segments();
+    fs::write(data.file(i64::MAX, "log"), "").unwrap();
+    data.fails("serve --listen 127.0.0.1:0 --data", "beyond any log's offsets");
+}
+
+#[test]
 fn a_start_does_not_cut_off_records_of_an_old_format() {
     let data = Data::after(|node| drop(ok(node, &["topic", "create", "t"], b"")));
     fs::write(data.file(0, "log"), crate::cli_log::OLD_MESSAGE).unwrap();

@@ -111,13 +111,21 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
     Ok(())
 }
 
-/// The same for a segment behind which another begins at offset `next`, if there is one. Zeros at its end are damage where offsets are missing there.
+/// The same for a segment behind which another begins at offset `next`, if there is one. Zeros at its end are damage where offsets are missing there,
+/// and so is a batch that leaps into the next segment.
 pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_>)) -> io::Result<()> {
     let mut end = super::base_of(path);
     scan(path, |piece| {
         match *piece {
             Piece::Room { position, bytes_len } if next.is_some() && next != end => {
                 see(&Piece::Damage { position, bytes_len, why: "zeros, where records were".to_owned(), at_end: true });
+            }
+            Piece::Batch(ref batch)
+                if end != Some(batch.header().base_offset) && next.is_some_and(|next| leaps(path, batch.header(), next)) =>
+            {
+                let why = format!("offset {} belongs into a later segment", batch.header().last_offset());
+                see(&Piece::Damage { position: batch.position, bytes_len: batch.header().total_len() as u64, why, at_end: true });
+                return ControlFlow::Continue(());
             }
             _ => see(piece),
         }
@@ -126,6 +134,20 @@ pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_
         }
         ControlFlow::Continue(())
     })
+}
+
+/// Whether a batch of that segment reaches the one at `next`, and a node's start would not take that for the work of a compaction or a roll that
+/// was interrupted.
+fn leaps(path: &Path, batch: &BatchHeader, next: i64) -> bool {
+    let has_bytes = |path: &Path| path.metadata().is_ok_and(|file| 0 < file.len());
+    let is_reindexed = || {
+        let mut files = path.parent().and_then(|folder| folder.read_dir().ok()).into_iter().flatten().flatten();
+        files.any(|file| file.path().extension().is_some_and(|kind| kind == "reindexing"))
+    };
+    next <= batch.last_offset()
+        && ["index", "timeindex"].iter().all(|kind| path.with_extension(kind).exists())
+        && has_bytes(&path.with_file_name(format!("{next:020}.log")))
+        && !is_reindexed()
 }
 
 /// The batch that begins there, if its offsets can be right. Where it leaves a gap, which compaction does too, and the whole batch behind it has

@@ -130,7 +130,7 @@ fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) ->
     let path = segment.path.with_extension("index");
     let mut last = None;
     for (at, [a, b, c, d, e, f, g, h]) in entries::<8>(&path)?.into_iter().enumerate() {
-        let offset = segment.base + i64::from(u32::from_be_bytes([a, b, c, d]));
+        let offset = segment.base.saturating_add(u32::from_be_bytes([a, b, c, d]).into());
         let position = u64::from(u32::from_be_bytes([e, f, g, h]));
         let found = places.binary_search_by_key(&position, |place| place.position).ok().and_then(|at| places.get(at));
         let what = match (found, last.is_some_and(|last| offset <= last)) {
@@ -157,7 +157,7 @@ fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], ver
     for (at, entry) in entries::<12>(&path)?.into_iter().enumerate() {
         let (time, offset) = entry.split_at(8);
         let time = time.try_into().map(i64::from_be_bytes).unwrap_or_default();
-        let offset = segment.base + offset.try_into().map(u32::from_be_bytes).map_or(0, i64::from);
+        let offset = segment.base.saturating_add(offset.try_into().map(u32::from_be_bytes).map_or(0, i64::from));
         let what = match last {
             Some((last_time, last_offset)) if time < last_time || offset < last_offset => {
                 format!("timestamp {time} at offset {offset} follows {last_time} at {last_offset}")

@@ -254,11 +254,18 @@ impl Step {
 /// would take the place of sound ones.
 fn for_batches(source: &Source, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
     let mut pieces = Pieces::new(&source.file, source.bytes_len);
-    let mut position = 0;
+    let (mut position, mut end) = (0, source.base.get());
     while position < source.bytes_len {
         let batch = pieces.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
         let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
         let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
+        // No checksum is over it, and by it the newest record of a key is told from the others.
+        let (first, last) = (batch.header().base_offset, batch.header().last_offset());
+        if first < end || last < first || source.end.get() <= last {
+            let why = format!("the segment from {} is damaged at byte {position}: offset {first} has no place there", source.base);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        end = last + 1;
         each(&batch)?;
         position += batch.bytes().len() as u64;
     }

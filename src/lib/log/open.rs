@@ -38,6 +38,9 @@ use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, Reco
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
 
+/// No log gets so far, and behind it there is room to count on.
+const OFFSET_MAX: i64 = 1 << 62;
+
 /// What is known of the log's last run.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenAs {
@@ -96,6 +99,12 @@ impl Log {
         now: WallMs,
     ) -> Result<Log, LogError> {
         let listing = open_listing(&folder)?;
+        if listing.segments.keys().chain([&opened.log_start]).any(|offset| OFFSET_MAX < offset.get()) {
+            return Err(LogError::Malformed {
+                path: folder,
+                what: "a segment's name, or the start that was noted, is beyond any log's offsets",
+            });
+        }
         open_metadata(&folder, topic_id)?;
         let epochs = std::fs::read_to_string(folder.join(EPOCH_FILE)).ok().and_then(|text| Epochs::parse(&text));
         let has_epochs = epochs.is_some();
@@ -198,7 +207,9 @@ impl Log {
             };
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
             if let Some(from) = from {
-                let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from).map_err(io_at(&*self.folder))?;
+                // Only what compaction has just written reaches into the segments behind it.
+                let gaps_end = next.filter(|_| indexed && !before_empty);
+                let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from, gaps_end).map_err(io_at(&*self.folder))?;
                 torn_at.map_or(Ok(()), |position| self.open_refuse_old_format(i, position))?;
                 if let Some(position) = torn_at.filter(|_| self.end < opened.irreplaceable_to) {
                     self.open_refuse_damage(i, position, listing)?;
@@ -294,8 +305,9 @@ impl Log {
         Ok(())
     }
 
-    /// Reads the batches of a segment again and fills in its indexes of offsets and times.
-    fn open_scan(&mut self, i: usize, from: ScanFrom) -> io::Result<Scanned> {
+    /// Reads the batches of a segment again and fills in its indexes of offsets and times. No checksum is over a batch's first offset: one that
+    /// leaps to `gaps_end`, or further than an index can count, is damaged. It would have the segments that it covers deleted.
+    fn open_scan(&mut self, i: usize, from: ScanFrom, gaps_end: Option<Offset>) -> io::Result<Scanned> {
         let folder = Arc::clone(&self.folder);
         let interval = self.config.topic.index_interval_bytes;
         let segment = self.segments.get_mut(i).expect("the caller counts them");
@@ -321,8 +333,12 @@ impl Log {
         segment.held_since = segment.first_timestamp.map(|first| WallMs(first).min(segment.made));
         // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
         let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
+        let gaps_end = gaps_end.map_or(i64::MAX, Offset::get).min(segment.base.get() + i64::from(u32::MAX));
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {
             let header = batch.header();
+            if self.end.get() < header.base_offset && gaps_end <= header.last_offset() {
+                break;
+            }
             if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
                 has_unlisted_abort |= segment.aborted_at(header.base_offset, &folder)?.is_none();
             }
@@ -581,6 +597,6 @@ mod tests {
         let path = Kind::Log.path(&log.folder, Offset::ZERO);
         LogFile::open(&path).and_then(|file| file.set_bytes_len(4096)).expect("cuts");
         assert!(log.replay_producers(Offset::ZERO).is_err());
-        assert!(log.open_scan(0, ScanFrom::Start).is_err());
+        assert!(log.open_scan(0, ScanFrom::Start, None).is_err());
     }
 }

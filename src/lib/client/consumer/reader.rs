@@ -521,8 +521,13 @@ impl Reader {
         }
         let mut state = self.board.state();
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
-        reading.ahead = Some(end.min(asked.ask.offset));
         reading.last_epoch = None;
+        // The leader has given us the same again, and disowns it again: the batch's epoch is damaged, which no checksum covers.
+        let from = (asked.ask.offset, asked.ask.last_epoch);
+        if reading.sent_back_from.replace(from) == Some(from) {
+            return;
+        }
+        reading.ahead = Some(end.min(asked.ask.offset));
         if end < asked.ask.offset {
             state.queue(asked.token, Fetched::jump(tp.clone(), asked.ask.offset, end));
             drop(state);

@@ -85,6 +85,8 @@ pub(super) struct Reading {
     pub(super) ahead: Option<Offset>,
     /// The epoch of the last record read ahead.
     pub(super) last_epoch: Option<LeaderEpoch>,
+    /// The position and that epoch from which a leader last sent us back.
+    pub(super) sent_back_from: Option<(Offset, Option<LeaderEpoch>)>,
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
@@ -283,6 +285,7 @@ impl State {
             sought: at.is_none().then_some(position),
             seeking: false,
             misses: 0,
+            sent_back_from: None,
             position: at,
             ahead: at,
             epochs: Epochs::beginning(position),

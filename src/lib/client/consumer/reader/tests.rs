@@ -177,6 +177,21 @@ fn behind_a_jump_the_epoch_before_it_does_not_count() {
 }
 
 #[test]
+fn nobody_is_sent_back_from_one_place_for_ever() {
+    let (mut reader, broker, mut wanted) = asked();
+    let mut diverged = answer(Vec::new());
+    (diverged.responses[0].partitions[0].diverging_epoch.epoch, diverged.responses[0].partitions[0].diverging_epoch.end_offset) = (0, 0);
+    for is_sent_back in [true, false] {
+        for (offset, response) in [(Offset::ZERO, answer(batch(0))), (Offset::ZERO.next(), diverged.clone())] {
+            wanted.values_mut().for_each(|wanted| wanted.ask.offset = offset);
+            reader.on_fetched(broker, wanted.clone(), Ok(response));
+        }
+        assert!(matches!(reader.board.take(), Some(Event::Records(_))));
+        assert_eq!(reader.board.take().is_some(), is_sent_back);
+    }
+}
+
+#[test]
 fn what_two_leaders_give_comes_once() {
     let (mut reader, broker, wanted) = asked();
     for _ in 0..2 {
