@@ -529,6 +529,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_coordinator_that_knows_nobody_is_not_asked_as_fast_as_it_answers() {
+        let broker =
+            Broker::start(|api, _| Some(if api == ApiKey::JoinGroup { ErrorCode::UnknownMemberId } else { ErrorCode::None })).await;
+        let client = broker.client(|_| ());
+        let (board, began) = (Arc::new(Board::new(client.config().consumer.clone())), std::time::Instant::now());
+        tokio::spawn(Group::new(client, board, "g".to_owned(), Wanted::Topics(BTreeSet::new())).run());
+        broker.hears(ApiKey::JoinGroup, 30).await;
+        assert!(super::super::pace::ROUND_MIN * 2 <= began.elapsed());
+    }
+
+    #[tokio::test]
     async fn a_leader_that_comes_back_goes_on_looking_after_the_topics() {
         let client = Broker::start(|_, _| Some(ErrorCode::None)).await.client(|_| ());
         let board = Arc::new(Board::new(client.config().consumer.clone()));
