@@ -512,6 +512,8 @@ fn a_wrong_offset_deletes_no_segments() {
     for (byte, has_index) in [(6, true), (0, true), (0, false)] {
         let data = Data::of_segments();
         write_at(&data.file(3, "log"), 2 * 300_073 + byte, &[0x40]);
+        // What an interrupted start has noted of a later segment changes nothing.
+        fs::write(data.file(6, "reindexing"), "").unwrap();
         match has_index {
             true => [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"]
                 .into_iter()

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use crate::log::is_too_far;
 use crate::types::limits;
 use crate::wire::records::{
     BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record, RecordError, Suspect, ends_amid_field, is_old_message,
@@ -16,8 +17,6 @@ use crate::wire::records::{
 /// How much is read at once.
 const CHUNK_BYTES: usize = 1 << 20;
 const MAGIC: u8 = 2;
-/// How far a segment's last offset can be from its first.
-const OFFSETS_MAX: i64 = i32::MAX as i64;
 
 /// What a segment's file is made of.
 #[derive(Debug)]
@@ -142,7 +141,8 @@ fn leaps(path: &Path, batch: &BatchHeader, next: i64) -> bool {
     let has_bytes = |path: &Path| path.metadata().is_ok_and(|file| 0 < file.len());
     let is_reindexed = || {
         let mut files = path.parent().and_then(|folder| folder.read_dir().ok()).into_iter().flatten().flatten();
-        files.any(|file| file.path().extension().is_some_and(|kind| kind == "reindexing"))
+        // The names of segments sort as their offsets do.
+        files.any(|file| file.path().extension().is_some_and(|kind| kind == "reindexing") && file.path().file_stem() <= path.file_stem())
     };
     next <= batch.last_offset()
         && ["index", "timeindex"].iter().all(|kind| path.with_extension(kind).exists())
@@ -158,15 +158,15 @@ fn fitting_batch_at(
     last_offset: i64,
     segment_base: Option<i64>,
 ) -> io::Result<Result<BatchView<'_>, String>> {
-    let (base, last, len) = match batch_at(bytes, position, last_offset)? {
-        Ok(view) => (view.header().base_offset, view.header().last_offset(), view.header().total_len() as u64),
+    let header = match batch_at(bytes, position, last_offset)? {
+        Ok(view) => *view.header(),
         Err(why) => return Ok(Err(why)),
     };
+    let (base, last, len) = (header.base_offset, header.last_offset(), header.total_len() as u64);
     if let Some(first) = segment_base.filter(|first| base < *first) {
         return Ok(Err(format!("offset {base} lies before the segment's first, {first}")));
     }
-    // Indexes count from the segment's first offset in 32 bits, so no segment goes further.
-    if segment_base.is_some_and(|first| OFFSETS_MAX < last.saturating_sub(first)) {
+    if segment_base.is_some_and(|first| is_too_far(&header, position, first)) {
         return Ok(Err(format!("offset {last} lies too far behind the segment's first")));
     }
     let leaves_gap = base != last_offset.saturating_add(1) && segment_base != Some(base);

@@ -175,7 +175,7 @@ impl CompactJob {
             self.run_write(&mut segment, &mut out, work)?;
             taken.push(source);
             next = sources.next_if(|next| {
-                let has_number = (next.base - segment.base).get() < i64::from(i32::MAX / 2);
+                let has_number = (next.end - segment.base).get() <= i64::from(i32::MAX);
                 has_number && segment.bytes_len + next.bytes_len <= self.segment_bytes_max
             });
         }

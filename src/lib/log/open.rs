@@ -333,10 +333,11 @@ impl Log {
         segment.held_since = segment.first_timestamp.map(|first| WallMs(first).min(segment.made));
         // A marker may have nothing to end. Where only the last batches are read, that is not worth reading all the others.
         let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
-        let gaps_end = gaps_end.map_or(i64::MAX, Offset::get).min(segment.base.get() + i64::from(u32::MAX));
         while let Some(batch) = open_batch(pieces.batch_at(position)?, self.end) {
             let header = batch.header();
-            if self.end.get() < header.base_offset && gaps_end <= header.last_offset() {
+            let leaps =
+                || gaps_end.is_some_and(|end| end.get() <= header.last_offset()) || is_too_far(header, position, segment.base.get());
+            if self.end.get() < header.base_offset && leaps() {
                 break;
             }
             if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
@@ -488,6 +489,13 @@ fn first_header(file: &LogFile) -> io::Result<Option<BatchHeader>> {
 /// The producers as of an offset, if their snapshot is there and whole.
 fn read_snapshot(folder: &Path, at: Offset) -> Option<Producers> {
     snapshot::from_bytes(&std::fs::read(Kind::Snapshot.path(folder, at)).ok()?)
+}
+
+/// Whether the batch at `position` of a segment that begins at offset `segment_base` lies further behind that than indexes count, which is
+/// 31 bits. The first one may, where a follower has copied a gap that long; but not where one bit is all that moves it there.
+pub fn is_too_far(batch: &BatchHeader, position: u64, segment_base: i64) -> bool {
+    let may_be_far = position == 0 && 1 < (batch.base_offset ^ segment_base).count_ones();
+    i64::from(i32::MAX) < batch.last_offset().saturating_sub(segment_base) && (!may_be_far || OFFSET_MAX < batch.last_offset())
 }
 
 /// What was found, if it is a whole batch that may follow what ends at `end`.

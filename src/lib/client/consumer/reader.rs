@@ -522,9 +522,8 @@ impl Reader {
         let mut state = self.board.state();
         let Some(reading) = state.partitions.get_mut(tp).filter(|reading| reading.token == asked.token) else { return };
         reading.last_epoch = None;
-        // The leader has given us the same again, and disowns it again: the batch's epoch is damaged, which no checksum covers.
-        let from = (asked.ask.offset, asked.ask.last_epoch);
-        if reading.sent_back_from.replace(from) == Some(from) {
+        // In one epoch of its own a leader has given us the same again, and disowns it again: the batch's epoch is damaged, which no checksum covers.
+        if reading.sent_back_from.replace(asked.ask) == Some(asked.ask) {
             return;
         }
         reading.ahead = Some(end.min(asked.ask.offset));

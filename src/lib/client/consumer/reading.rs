@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::epochs::Epochs;
+use super::session::Ask;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, Tried, lock};
@@ -85,8 +86,8 @@ pub(super) struct Reading {
     pub(super) ahead: Option<Offset>,
     /// The epoch of the last record read ahead.
     pub(super) last_epoch: Option<LeaderEpoch>,
-    /// The position and that epoch from which a leader last sent us back.
-    pub(super) sent_back_from: Option<(Offset, Option<LeaderEpoch>)>,
+    /// What was asked when a leader last sent us back.
+    pub(super) sent_back_from: Option<Ask>,
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,

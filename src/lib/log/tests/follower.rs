@@ -333,3 +333,24 @@ fn segments_go_also_where_others_cannot_be_synced() {
     done.removal.expect("there is something").run().expect("removes");
     assert!(!file(0, "log").exists() && log.start() == offset(3));
 }
+
+#[test]
+fn a_gap_that_no_index_can_count_over_is_no_damage() {
+    const FAR: i64 = 5_000_000_000;
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = config(&[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);
+    let mut follower = open(folder.path(), &config, CLEAN);
+    for (key, base) in [0, FAR].into_iter().enumerate() {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(NOW.0, Some(&key.to_be_bytes()), Some(b"v"), &[]).expect("room");
+        let mut bytes = builder.finish();
+        crate::wire::records::BatchMut::new(&mut bytes).expect("a batch").set_base_offset(base);
+        follower.append_as_follower(&bytes, NOW).expect("appends");
+    }
+    follower.roll(NOW).expect("rolls");
+    let job = follower.compact_job(WallMs(NOW.0 + 1), follower.end()).expect("a job").expect("is due");
+    job.run(|made| follower.compacted(made)).expect("runs");
+    drop(follower);
+    let follower = open(folder.path(), &config, POWER);
+    assert!(follower.read(offset(FAR), usize::MAX, offset(FAR + 1), true).expect("reads").is_some());
+}

@@ -181,9 +181,9 @@ fn nobody_is_sent_back_from_one_place_for_ever() {
     let (mut reader, broker, mut wanted) = asked();
     let mut diverged = answer(Vec::new());
     (diverged.responses[0].partitions[0].diverging_epoch.epoch, diverged.responses[0].partitions[0].diverging_epoch.end_offset) = (0, 0);
-    for is_sent_back in [true, false] {
+    for (leader_epoch, is_sent_back) in [(1, true), (2, true), (2, false)] {
         for (offset, response) in [(Offset::ZERO, answer(batch(0))), (Offset::ZERO.next(), diverged.clone())] {
-            wanted.values_mut().for_each(|wanted| wanted.ask.offset = offset);
+            wanted.values_mut().for_each(|wanted| (wanted.ask.offset, wanted.ask.leader_epoch) = (offset, LeaderEpoch::new(leader_epoch)));
             reader.on_fetched(broker, wanted.clone(), Ok(response));
         }
         assert!(matches!(reader.board.take(), Some(Event::Records(_))));
