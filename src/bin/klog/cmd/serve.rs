@@ -178,36 +178,35 @@ struct Joining {
 /// Takes of Kafka's listeners what no flag has said since. That of its controller is where other nodes connect, if there are any.
 fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
     let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
-    // No host is every address of the machine.
-    let everywhere = |address: &str| if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
+    if given.peers.is_none() {
+        check_alone(&config.settings, &bound, &told)?;
+    }
     // The only voter names nobody else; who gives it a secret expects others to join.
     let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id || given.secret.is_some());
     // An address without a host says no more than the listener does.
-    let says_more = |told: &&str| !told.starts_with(':') || bound.clients.as_deref().is_none_or(|bound| !bound.ends_with(told));
-    let open = [
-        ("listeners", "listen", bound.clients.as_deref().filter(|_| !given.listens).map(everywhere)),
-        (
-            "advertised.listeners",
-            "advertise",
-            told.clients.as_deref().filter(says_more).filter(|_| config.advertise.is_none()).map(str::to_owned),
-        ),
-        (
-            "listeners",
-            "internal-listen",
-            bound.controller.as_deref().filter(|_| has_others && given.internal_listen.is_none()).map(everywhere),
-        ),
-    ];
-    for (key, flag, address) in open {
+    let says_more = |told: &String| !told.starts_with(':') || bound.clients.as_ref().is_none_or(|bound| !bound.ends_with(told));
+    let advertise = told.clients.filter(|told| config.advertise.is_none() && says_more(told));
+    // Where it is listened on, no host is every address of the machine.
+    let everywhere = |address: String| if address.starts_with(':') { format!("0.0.0.0{address}") } else { address };
+    let listen = bound.clients.filter(|_| !given.listens).map(everywhere);
+    let internal = bound.controller.filter(|_| has_others && given.internal_listen.is_none()).map(everywhere);
+    for (key, flag, address) in
+        [("listeners", "listen", listen), ("advertised.listeners", "advertise", advertise), ("listeners", "internal-listen", internal)]
+    {
         let Some(address) = address else { continue };
         take(config, given, flag, &address).map_err(|why| Failure::usage(format!("{why} ({key} is --{flag} here)")))?;
     }
-    // Nodes that were meant to be one cluster must not run as one each.
+    Ok(())
+}
+
+/// Fails where Kafka would look for a controller elsewhere: nodes that were meant to be one cluster must not run as one each.
+fn check_alone(settings: &config::Settings, bound: &Listeners, told: &Listeners) -> Result<(), Failure> {
     let is_own = |address: &str| {
         let is_ours = |host: &str| is_loopback(host) || told.clients.as_deref().and_then(host_of) == Some(host);
         let is_here = |own: &str| host_of(address).is_some_and(is_ours) && own.rsplit(':').next() == address.rsplit(':').next();
         told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };
-    match kafka_keys::controllers(&config.settings).find(|address| given.peers.is_none() && !is_own(address)) {
+    match kafka_keys::controllers(settings).find(|address| !is_own(address)) {
         Some(other) => Err(Failure::usage(format!("controller.quorum.bootstrap.servers names {other}, which is no listener of this node"))
             .hint("klog knows the other nodes by their ids: controller.quorum.voters=1@HOST:PORT,…, or --peers")),
         None => Ok(()),
