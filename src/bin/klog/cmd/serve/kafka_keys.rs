@@ -6,6 +6,9 @@ use klog::config::Settings;
 
 use crate::exit::Failure;
 
+/// The name of Kafka's listener where `listeners` is not set.
+const UNNAMED: &str = "PLAINTEXT";
+
 /// The flag that a key stands for and its value there, or why klog cannot do that. Nothing where the key is a setting like any other, or `set`
 /// holds its newer name, which counts. Listeners are not among them: other keys say what they are for ([`Listeners`]).
 pub fn flag_of(key: &str, value: &str, set: &Settings) -> Option<(&'static str, Result<String, String>)> {
@@ -31,6 +34,10 @@ pub struct Listeners {
 impl Listeners {
     /// Reads `key`. It is an error where it has several listeners for clients, or none, or one that is to speak otherwise than the node does.
     pub fn of(set: &Settings, key: &str) -> Result<Listeners, Failure> {
+        // The listener that Kafka has where none is named goes by the map, too.
+        if !set.contains_key("listeners") && !protocol_of(set, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
+            check_protocol(set, "listener.security.protocol.map", UNNAMED)?;
+        }
         let Some(list) = set.get(key) else { return Ok(Listeners::default()) };
         let wrong = |listener: &str| Failure::usage(format!("'{listener}' in {key} is not NAME://HOST:PORT"));
         let all: Vec<_> =
