@@ -208,7 +208,7 @@ fn who_may_see_a_topic_and_not_read_it_is_told_once_and_so_is_the_operator() {
     guarded.refused("bob", &["produce", "t"], 1, " write --user NAME --topic TOPIC");
     let told = until("the node's word", LONG, || Some(guarded.node.stderr()).filter(|told| told.contains("`write`")));
     let denied: Vec<&str> = told.lines().filter_map(|line| Some(line.split_once("denied: user 'bob' from 127.0.0.1 lacks ")?.1)).collect();
-    assert_eq!(denied, ["`read` on topic 't'", "`write` on topic '*'"]);
+    assert_eq!(denied, ["`read` on topic 't'", "`write` on topic '(any one)'"]);
 }
 
 #[test]

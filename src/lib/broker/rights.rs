@@ -77,7 +77,8 @@ impl Context {
         if self.has_right(AclOperation::IdempotentWrite, On::Cluster) || self.node.authorizer.as_ref().is_none_or(ask) {
             return Ok(());
         }
-        self.deny(AclOperation::Write, On::Topic("*"));
+        // Not `*`, which an operator would take for the rule to add.
+        self.deny(AclOperation::Write, On::Topic("(any one)"));
         Err(to_wire::denied(ResourceKind::Cluster))
     }
 
