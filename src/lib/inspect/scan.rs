@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::log::is_too_far;
-use crate::types::limits;
+use crate::log::{gaps_end, is_too_far};
+use crate::types::{Offset, limits};
 use crate::wire::records::{
     BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record, RecordError, Suspect, ends_amid_field, is_old_message,
 };
@@ -135,19 +135,10 @@ pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_
     })
 }
 
-/// Whether a batch of that segment reaches the one at `next`, and a node's start would not take that for the work of a compaction or a roll that
-/// was interrupted.
+/// Whether a batch of that segment reaches the one at `next`, where a node's start would not let it.
 fn leaps(path: &Path, batch: &BatchHeader, next: i64) -> bool {
-    let has_bytes = |path: &Path| path.metadata().is_ok_and(|file| 0 < file.len());
-    let is_reindexed = || {
-        let mut files = path.parent().and_then(|folder| folder.read_dir().ok()).into_iter().flatten().flatten();
-        // The names of segments sort as their offsets do.
-        files.any(|file| file.path().extension().is_some_and(|kind| kind == "reindexing") && file.path().file_stem() <= path.file_stem())
-    };
-    next <= batch.last_offset()
-        && ["index", "timeindex"].iter().all(|kind| path.with_extension(kind).exists())
-        && has_bytes(&path.with_file_name(format!("{next:020}.log")))
-        && !is_reindexed()
+    let place = path.parent().zip(super::base_of(path).and_then(Offset::new));
+    next <= batch.last_offset() && place.is_some_and(|(folder, base)| gaps_end(folder, base).is_some())
 }
 
 /// The batch that begins there, if its offsets can be right. Where it leaves a gap, which compaction does too, and the whole batch behind it has

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::RangeInclusive;
+use std::ops::{Bound, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -70,6 +70,34 @@ struct Listing {
     has_spare: bool,
     /// From which segments on earlier starts were making indexes when they ended.
     reindexing: BTreeSet<Offset>,
+    /// What an earlier run was about to delete, or had not finished.
+    odd: Vec<PathBuf>,
+    /// Segments of which only indexes are left over.
+    logless: Vec<Offset>,
+}
+
+impl Listing {
+    /// The segment behind the one at `base`, and the length of its file.
+    fn next(&self, base: Offset) -> Option<(Offset, u64)> {
+        self.segments.range((Bound::Excluded(base), Bound::Unbounded)).next().map(|(next, lens)| (*next, lens.log))
+    }
+
+    /// Whether the indexes of the segment at `base` count. The active one's may lack anything.
+    fn is_indexed(&self, folder: &Path, base: Offset) -> bool {
+        self.segments.get(&base).is_none_or(|lens| self.next(base).is_none() || has_indexes(folder, base, lens))
+            && self.reindexing.first().is_none_or(|from| base < *from)
+    }
+
+    /// See [`gaps_end`].
+    fn gaps_end(&self, folder: &Path, base: Offset) -> Option<Offset> {
+        self.next(base).filter(|(_, bytes_len)| 0 < *bytes_len && self.is_indexed(folder, base)).map(|(next, _)| next)
+    }
+}
+
+/// The offset that no batch behind a gap may reach in the segment of `folder` that begins at `base`: that of the next segment. `None` where one
+/// may, for a compaction or a roll was interrupted there, and where the folder cannot be read. Changes nothing.
+pub fn gaps_end(folder: &Path, base: Offset) -> Option<Offset> {
+    read_listing(folder).ok()?.gaps_end(folder, base)
 }
 
 /// From where a segment is read again.
@@ -190,8 +218,7 @@ impl Log {
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
-            let indexed = listing.segments.get(&base).is_none_or(|lens| last || is_indexed(&self.folder, base, lens))
-                && listing.reindexing.first().is_none_or(|from| base < *from);
+            let indexed = listing.is_indexed(&self.folder, base);
             if !indexed || last && self.open_lacks_index(base, listing) {
                 self.open_note_reindexing(base, &mut reindexing);
             }
@@ -207,8 +234,7 @@ impl Log {
             };
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
             if let Some(from) = from {
-                // Only what compaction has just written reaches into the segments behind it.
-                let gaps_end = next.filter(|_| indexed && !before_empty);
+                let gaps_end = listing.gaps_end(&self.folder, base);
                 let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from, gaps_end).map_err(io_at(&*self.folder))?;
                 torn_at.map_or(Ok(()), |position| self.open_refuse_old_format(i, position))?;
                 if let Some(position) = torn_at.filter(|_| self.end < opened.irreplaceable_to) {
@@ -473,7 +499,7 @@ fn replay_segment(segment: &Segment, folder: &Path, from: Offset, producers: &mu
 
 /// Whether a closed segment has its indexes. Whoever looks for a time passes over one whose index has none, which is right only where its records
 /// have none.
-fn is_indexed(folder: &Path, base: Offset, lens: &FileLens) -> bool {
+fn has_indexes(folder: &Path, base: Offset, lens: &FileLens) -> bool {
     let first = || first_header(&LogFile::open(&Kind::Log.path(folder, base)).ok()?).ok()?;
     let is_timed = || 0 < lens.timeindex || first().is_some_and(|first| first.max_timestamp < 0);
     lens.log == 0 || (lens.has_index && lens.has_timeindex && is_timed())
@@ -533,7 +559,15 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
     }
     std::fs::create_dir_all(folder).map_err(io_at(folder))?;
     remove_tree(&folder.join(COMPACTING)).map_err(io_at(folder))?;
-    let (mut listing, mut odd) = (Listing::default(), Vec::new());
+    let mut listing = read_listing(folder)?;
+    listing.odd.drain(..).try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
+    listing.logless.drain(..).try_for_each(|base| remove_segment(folder, base))?;
+    Ok(listing)
+}
+
+/// What is in the folder.
+fn read_listing(folder: &Path) -> Result<Listing, LogError> {
+    let mut listing = Listing::default();
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let entry = entry.map_err(io_at(folder))?;
         let name = entry.file_name();
@@ -543,7 +577,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
         if [".deleted", ".tmp", ".cleaned"].iter().any(|odd| name.to_str().is_some_and(|name| name.ends_with(odd))) {
-            odd.push(entry.path());
+            listing.odd.push(entry.path());
             continue;
         }
         let Some(base) = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == 20) else { continue };
@@ -560,13 +594,7 @@ fn open_listing(folder: &Path) -> Result<Listing, LogError> {
             _ => (),
         }
     }
-    odd.into_iter().try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
-    // An index without its log is a left-over.
-    let logs: Vec<Offset> = listing.segments.keys().copied().filter(|base| !Kind::Log.path(folder, *base).exists()).collect();
-    for base in logs {
-        listing.segments.remove(&base);
-        remove_segment(folder, base)?;
-    }
+    listing.logless = listing.segments.extract_if(.., |base, _| !Kind::Log.path(folder, *base).exists()).map(|(base, _)| base).collect();
     Ok(listing)
 }
 
