@@ -254,6 +254,25 @@ fn a_checkpoint_that_is_none_stops_no_start() {
 }
 
 #[test]
+fn a_start_that_is_noted_behind_the_end_deletes_no_records() {
+    let data = Data::of_segments();
+    fs::write(data.path("log-start-offset-checkpoint"), "0\n1\nt 0 10\n").unwrap();
+    let mut node = data.start(&[]);
+    has_said(&node, "t-0 was noted to begin at offset 10, behind its end: it begins at 0");
+    ok(&node, &["produce", "t", "-k", "+"], b"a\nb\n");
+    node.kill();
+    keys_are(&data.start(&[]), "start", "123456789++");
+}
+
+#[test]
+fn deleted_records_stay_so_where_the_end_is_lost() {
+    let data = Data::of_segments();
+    fs::write(data.path("log-start-offset-checkpoint"), "0\n1\nt 0 7\n").unwrap();
+    fs::remove_file(data.file(6, "log")).unwrap();
+    keys_are(&data.start(&[]), "start", "");
+}
+
+#[test]
 fn deleted_records_stay_so_after_a_crash() {
     let data = Data::of_segments();
     let mut node = data.start(&[]);

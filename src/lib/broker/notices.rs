@@ -25,6 +25,10 @@ pub(super) enum Notice {
     Lost { folder: PathBuf, end: Offset, committed: Offset },
     #[error("{} ends at offset {end}, and went to {committed} before: the node takes what other replicas have of the rest", folder.display())]
     Short { folder: PathBuf, end: Offset, committed: Offset },
+    #[error(
+        "{} was noted to begin at offset {noted}, behind its end: it begins at {start}, and records that klog topic trim had hidden may show again", folder.display()
+    )]
+    WrongStart { folder: PathBuf, noted: Offset, start: Offset },
     #[error("{} holds no partition of this node, and is not served: remove it, unless it is needed", folder.display())]
     SetAside { folder: PathBuf },
     #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]

@@ -249,6 +249,7 @@ impl Partitions {
         let sorted = self.sort_out(wanted, &noted, removed)?;
         self.notes.forget_others(&mut noted, &sorted)?;
         self.change(wanted, &noted)?;
+        self.find_wrong_starts(&noted)?;
         let short = self.find_short(wanted.image, &noted, &sorted);
         let lacking = Lacking { bare: self.find_bare(wanted.image, &noted, &short), short };
         self.folder.begin()?;
@@ -479,8 +480,13 @@ impl Partitions {
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
         let is_last = topic.partition(index).is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.me));
         let irreplaceable_to = if is_last { noted.whole_to(&tp) } else { Offset::ZERO };
-        let opened =
-            OpenAs { shutdown: noted.shutdown, recovery_point: at(&noted.recovery), log_start: at(&noted.starts), irreplaceable_to };
+        let opened = OpenAs {
+            shutdown: noted.shutdown,
+            recovery_point: at(&noted.recovery),
+            log_start: at(&noted.starts),
+            irreplaceable_to,
+            committed: noted.committed(&tp),
+        };
         let mut log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall())?;
         log.set_cleaned_to(at(&noted.cleaned));
         let lag_ms_max = seen.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);

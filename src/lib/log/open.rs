@@ -53,12 +53,15 @@ pub struct OpenAs {
     /// What lies below was whole when the last run ended, and no other node has it. Damage there is no crash's work: where batches follow it, the
     /// log is not cut but refused ([`LogError::Damaged`]).
     pub irreplaceable_to: Offset,
+    /// How far it was committed, where that is known and no power cut can have taken anything. A log that reaches this far has lost nothing, so a
+    /// `log_start` behind its end is a wrong note, and counts for nothing.
+    pub committed: Option<Offset>,
 }
 
 impl OpenAs {
     /// For a log of which nothing was noted.
     pub const fn after(shutdown: Shutdown) -> OpenAs {
-        OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO, irreplaceable_to: Offset::ZERO }
+        OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO, irreplaceable_to: Offset::ZERO, committed: None }
     }
 }
 
@@ -170,7 +173,9 @@ impl Log {
         };
         log.open_segments(opened, &listing)?;
         log.start = opened.log_start.max(log.first_base());
-        if log.end < log.start {
+        if log.end < log.start && opened.committed.is_some_and(|committed| committed <= log.end) {
+            log.start = log.first_base();
+        } else if log.end < log.start {
             log.truncate_whole(opened.log_start, now)?;
             return Ok(log);
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::config::TopicConfig;
 use crate::controller::{ClusterImage, Partition};
-use crate::log::{Checkpoint, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
+use crate::log::{Checkpoint, FolderError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
 use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
 
 use super::super::notices::Notice;
@@ -56,6 +56,20 @@ impl Partitions {
     pub(super) fn set_aside(&self, folder: &std::path::Path) -> Result<(), LogError> {
         self.notices.add(&Notice::SetAside { folder: set_stray_aside(folder)? });
         Ok(())
+    }
+
+    /// Says which logs did not take the start that was noted for them, and notes theirs: once they have grown, the next start would believe it.
+    pub(super) fn find_wrong_starts(&self, noted: &Noted) -> Result<(), FolderError> {
+        let mut starts = noted.starts.clone();
+        for partition in self.table().partitions() {
+            if let (Some(noted), Some(start)) = (starts.get_mut(partition.tp()), partition.with_log(Log::start))
+                && start < *noted
+            {
+                self.notices.add(&Notice::WrongStart { folder: self.folder.partition(partition.tp()), noted: *noted, start });
+                *noted = start;
+            }
+        }
+        if starts == noted.starts { Ok(()) } else { self.folder.write_checkpoint(Checkpoint::LogStart, &starts) }
     }
 
     /// Says which logs end before what was committed in them. Returns those of which no power cut explains that. The others have lost no more

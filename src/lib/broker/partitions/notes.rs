@@ -29,10 +29,14 @@ impl Noted {
         Noted { shutdown: Shutdown::Clean, recovery: none(), starts: none(), marks: none(), cleaned: none() }
     }
 
+    /// How far a log was committed, unless a power cut may have taken some of that.
+    pub(super) fn committed(&self, tp: &TopicPartition) -> Option<Offset> {
+        self.marks.get(tp).copied().filter(|_| self.shutdown != Shutdown::PowerLost)
+    }
+
     /// How far a log was whole when the last run had ended, however it did.
     pub(super) fn whole_to(&self, tp: &TopicPartition) -> Offset {
-        let committed = self.marks.get(tp).filter(|_| self.shutdown != Shutdown::PowerLost);
-        committed.max(self.recovery.get(tp)).copied().unwrap_or(Offset::ZERO)
+        self.committed(tp).max(self.recovery.get(tp).copied()).unwrap_or(Offset::ZERO)
     }
 }
 
