@@ -140,7 +140,10 @@ fn a_torn_metadata_log_is_cut_and_a_damaged_one_refused() {
         .output()
         .unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
-    assert!(!output.status.success() && said.contains("are damaged"), "{said}");
+    assert!(
+        !output.status.success() && said.contains("klog-quorum, raft.log is damaged at byte 16: put a copy of that folder back"),
+        "{said}"
+    );
 }
 
 #[test]

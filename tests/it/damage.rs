@@ -416,6 +416,19 @@ fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leade
 }
 
 #[test]
+fn what_a_node_with_damaged_metadata_advises_loses_no_records() {
+    let place = after_accident_of_last_leader(1, |folder, _| write_at(&folder.join("klog-quorum/raft.log"), 40, b"damage"));
+    let up = place.cluster("up -d");
+    assert!(
+        up.stderr.contains("klog-quorum, raft.log is damaged at byte 16: if the other nodes are sound, move that folder away"),
+        "{up:?}"
+    );
+    fs::rename(place.clusters().join("dev/node-1/klog-quorum"), place.path("away")).unwrap();
+    place.cluster("up -d").good();
+    assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
+}
+
+#[test]
 fn an_old_copy_of_a_node_does_not_lead() {
     let place = after_accident_of_last_leader(1, |folder, copy| {
         // The metadata stay: with node 2, which stopped first, old ones could outvote node 3.

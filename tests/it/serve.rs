@@ -14,6 +14,7 @@ use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
+use crate::cli_records::ok;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, ending_signals, until};
 
@@ -262,12 +263,44 @@ fn partitions_whose_metadata_lost_their_end_are_refused_and_stay() {
         let text = refused(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
         assert!(text.contains("damaged or missing") && text.contains("klog-applied and klog-broker-epoch"), "{text}");
     }
+    assert!(fs::read(&log).unwrap() == cut, "a start that is refused changes nothing");
     fs::write(&log, &whole).unwrap();
     assert_eq!(end(&Node::open(&data, &[]), "second"), 3);
     // Who has no copy goes on with what is left.
     fs::write(&log, cut).unwrap();
     ["klog-applied", "klog-broker-epoch"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
     assert_eq!(end(&Node::open(&data, &[]), "first"), 1);
+}
+
+#[test]
+fn a_block_of_producer_ids_that_the_metadata_have_lost_is_not_given_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, log) = (folder.path().join("data"), folder.path().join("data/klog-quorum/raft.log"));
+    let mut node = Node::open(&data, &[]);
+    ok(&node, &["topic", "create", "t"], b"");
+    let before = fs::read(&log).unwrap();
+    ok(&node, &["produce", "t"], b"first\n");
+    node.kill();
+    fs::write(&log, before).unwrap();
+    ["klog-applied", "klog-broker-epoch"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+    let node = Node::open(&data, &[]);
+    ok(&node, &["produce", "t"], b"second\n");
+    assert_eq!(end(&node, "t"), 2);
+}
+
+#[test]
+fn a_snapshot_stands_in_for_a_metadata_log_that_is_lost() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let mut node = Node::open(&data, &["--set", "metadata.log.max.record.bytes.between.snapshots=1"]);
+    fill(&node, "first", 3);
+    let has_topic = || fs::read(data.join("klog-quorum/raft.snapshot")).is_ok_and(|all| all.windows(5).any(|bytes| bytes == b"first"));
+    until("a snapshot", LONG, || has_topic().then_some(()));
+    node.stop();
+    for name in ["klog-quorum/raft.log", "klog-applied", "klog-broker-epoch"] {
+        fs::remove_file(data.join(name)).unwrap();
+    }
+    assert_eq!(end(&Node::open(&data, &[]), "first"), 3);
 }
 
 /// The same for a folder that Apache Kafka wrote, which has no metadata of klog's.

@@ -17,7 +17,7 @@ use crate::types::{BrokerId, Uuid};
 use super::connection::tls::security_protocol;
 use super::node::Node;
 use super::quorum::has_log;
-use super::server::{ClusterConfig, ServerConfig};
+use super::server::ServerConfig;
 
 /// Where a klog of before kept the metadata.
 const OLD_LOG: &str = "klog-metadata.log";
@@ -150,8 +150,7 @@ impl Metadata {
             return Err(MetadataError::TooOld { path: folder.path().to_owned() });
         }
         // A partition that the metadata do not know is taken for a deleted one, and removed. A node of a cluster learns them from the others.
-        let has_others = |cluster: &ClusterConfig| cluster.voters.keys().any(|id| *id != config.node_id);
-        let learns = meta.is_some() && config.cluster.as_ref().is_some_and(has_others);
+        let learns = meta.is_some() && config.has_other_voters();
         if !learns && !has_log(folder.path()) && !folder.partitions()?.is_empty() {
             return Err(MetadataError::NoMetadata { path: folder.path().to_owned() });
         }

@@ -141,7 +141,9 @@ impl Node {
     /// Opens what an image gives to this node, as [`Partitions::open`] does. Blocks; to be called once, before [`Node::follow`].
     pub(super) fn open_partitions(&self, image: &ClusterImage, removed: &BTreeSet<TopicId>) -> Result<Lacking, PartitionsError> {
         self.quotas.follow(image.access());
-        self.partitions.open(&self.wanted(image), removed)
+        let lacking = self.partitions.open(&self.wanted(image), removed)?;
+        self.producer_ids.avoid_known(&self.partitions.table(), image.producer_id_next());
+        Ok(lacking)
     }
 
     fn wanted<'a>(&'a self, image: &'a ClusterImage) -> Wanted<'a> {

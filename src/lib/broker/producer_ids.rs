@@ -1,22 +1,35 @@
 //! The blocks of producer ids that the controller gave to this node, handed out one by one (KIP-730).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::controller::{Command, Reply};
 use crate::types::{ProducerId, limits};
 
 use super::node::Node;
+use super::partitions::Table;
 use super::quorum::ControlError;
 
 /// The ids that are left. After a restart a new block begins: ids are never given out twice, some never at all.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
     blocks: Mutex<VecDeque<Range<i64>>>,
+    /// Ids that the logs knew at the start, and the metadata had not given out.
+    ahead: OnceLock<BTreeSet<i64>>,
 }
 
 impl ProducerIds {
+    /// Passes over the blocks from `next` on of which the logs have seen an id. Metadata that have lost their end would give those out again, and
+    /// a new producer's first batches would be acknowledged as repeats, and not stored.
+    pub(super) fn avoid_known(&self, table: &Table, next: ProducerId) {
+        let mut ahead = BTreeSet::new();
+        for partition in table.partitions() {
+            partition.with_log(|log| ahead.extend(log.producers().map(|known| known.id).filter(|id| next.get() <= *id)));
+        }
+        let _ = self.ahead.set(ahead);
+    }
+
     /// An id that nobody had before.
     pub async fn next(&self, node: &Arc<Node>) -> Result<ProducerId, ControlError> {
         loop {
@@ -27,7 +40,9 @@ impl ProducerIds {
             match node.control(Command::AllocateProducerIds).await? {
                 Reply::ProducerIds { first } => {
                     let block = first.get()..first.get().saturating_add(limits::PRODUCER_IDS_PER_BLOCK);
-                    self.blocks.lock().unwrap_or_else(PoisonError::into_inner).push_back(block);
+                    if self.ahead.get().is_none_or(|ahead| ahead.range(block.clone()).next().is_none()) {
+                        self.blocks.lock().unwrap_or_else(PoisonError::into_inner).push_back(block);
+                    }
                 }
                 other => unreachable!("AllocateProducerIds is answered by ProducerIds, not {other:?}"),
             }

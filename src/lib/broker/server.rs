@@ -92,6 +92,18 @@ impl Default for ServerConfig {
     }
 }
 
+impl ServerConfig {
+    /// Whether there are nodes from which this one can learn the metadata.
+    pub(super) fn has_other_voters(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.voters.keys().any(|id| *id != self.node_id))
+    }
+}
+
+/// To empty the whole data folder would take partitions of one replica along, and leave those without a leader that were last in sync here.
+const LEARN_METADATA: &str =
+    "if the other nodes are sound, move that folder away, and nothing else: the node learns the metadata from them, and keeps its records";
+const RESTORE_METADATA: &str = "put a copy of that folder back; klog log dump reads the records without it";
+
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -115,6 +127,16 @@ pub enum StartError {
     /// The metadata log in it cannot be used.
     #[error("cannot use the data folder: {0}")]
     Quorum(#[from] RaftError),
+    /// The files of the metadata log are damaged, or do not belong together.
+    #[error("cannot use the data folder: in {}, {error}: {}", folder.display(), if *has_others { LEARN_METADATA } else { RESTORE_METADATA })]
+    DamagedQuorum {
+        /// Their folder.
+        folder: PathBuf,
+        /// What is wrong there.
+        error: RaftError,
+        /// Whether other nodes have the metadata, too.
+        has_others: bool,
+    },
     /// A note for the next start cannot be written.
     #[error("cannot use the data folder: {}: {error}", path.display())]
     Note {

@@ -323,7 +323,10 @@ impl DataFolder {
                 directory_id: value("directory.id").and_then(Uuid::parse).unwrap_or_default(),
             })
         })();
-        meta.map(Some).ok_or(FolderError::Malformed { path, what: "meta.properties of a node" })
+        meta.map(Some).ok_or(FolderError::Malformed {
+            path,
+            what: "meta.properties of a node, with the lines cluster.id=ID and node.id=N: put a copy back",
+        })
     }
 
     /// Notes whose data it holds.

@@ -19,7 +19,7 @@ use crate::wire::codec::DecodeError;
 
 pub use message::Message;
 pub use quorum::Quorum;
-pub use wal::LOG as LOG_FILE;
+pub use wal::{LOG as LOG_FILE, SNAPSHOT as SNAPSHOT_FILE};
 
 /// How one node takes part.
 #[derive(Clone, Debug)]
@@ -144,15 +144,16 @@ pub enum RaftError {
         file: &'static str,
     },
     /// Bytes in the middle of a file have changed: that was no crash.
-    #[error(
-        "{file}: the bytes at {position} are damaged, and sound ones follow: put a copy back, or empty the data folder where other nodes have it all"
-    )]
+    #[error("{file} is damaged at byte {position}")]
     Damaged {
         /// The file's name.
         file: &'static str,
         /// Where the damage begins.
         position: usize,
     },
+    /// The log begins behind what the snapshot holds. The state would lack all that lies between, and a leader would hand that on.
+    #[error("{SNAPSHOT_FILE} is missing, or older than {LOG_FILE}")]
+    NoSnapshot,
     /// An earlier write failed, so nobody knows what is on the disk.
     #[error("an earlier write of the metadata quorum failed")]
     Poisoned,

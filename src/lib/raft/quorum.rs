@@ -10,13 +10,11 @@ use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use super::message::{WireChange, change_of, encode, node_of, raft_id_of};
 use super::store::Store;
-use super::wal::{Base, Kept, Wal};
+use super::wal::{BEGINNING, Kept, Wal};
 use super::{Change, ChangeError, Message, NotLeader, Output, Progress, Proposed, QuorumConfig, RaftError, Status};
 use crate::os::Disk;
 use crate::types::{BrokerId, limits};
 
-/// A new cluster's log begins behind this entry, which nobody wrote: a node that has not even that learns the members from a snapshot.
-const BEGINNING: Base = Base { index: 1, term: 1 };
 /// Between the campaigns of nodes that saw their leader die at the same moment, so that they don't split the votes.
 const HURRY_STEP_TICKS: u32 = 2;
 /// No sound node is that many terms or entries ahead: a liar may not bring us near the end of the numbers.

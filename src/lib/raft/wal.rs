@@ -25,7 +25,10 @@ use crate::wire::codec::message;
 
 /// The name of the log file.
 pub const LOG: &str = "raft.log";
-const SNAPSHOT: &str = "raft.snapshot";
+/// The name of the snapshot's file.
+pub const SNAPSHOT: &str = "raft.snapshot";
+/// A new cluster's log begins behind this entry, which nobody wrote: a node that has not even that learns the members from a snapshot.
+pub const BEGINNING: Base = Base { index: 1, term: 1 };
 const MAGIC: &[u8; 16] = b"klog raft log 1\n";
 const NEWCOMER_MAGIC: &[u8; 16] = b"klog raft new 1\n";
 const SNAPSHOT_MAGIC: &[u8; 16] = b"klog raft snap1\n";
@@ -81,14 +84,25 @@ pub struct Wal<D> {
     whole_len: u64,
     /// A write that failed leaves nobody who knows what is on the disk: nothing is written any more (rule 29).
     poisoned: bool,
+    /// What the log file needs before anything is appended.
+    mending: Option<Mending>,
+}
+
+/// What is left to the first write, so that a start which is refused changes nothing.
+#[derive(Debug)]
+enum Mending {
+    /// What follows the last whole frame goes.
+    Cut,
+    /// The snapshot has made its entries void, and nothing would follow them: these bytes take its place.
+    Replace(Vec<u8>),
 }
 
 impl<D: Disk> Wal<D> {
-    /// Opens the files. A torn last frame is cut off; `fresh` is what a node without files begins with.
+    /// Reads the files, and writes nothing. A torn last frame does not count; `fresh` is what a node without files begins with.
     pub fn open(mut disk: D, fresh: Kept) -> Result<(Wal<D>, Kept), RaftError> {
         let snapshot = read_snapshot(&mut disk)?;
         let bytes = disk.read(LOG).map_err(io)?.map(Bytes::from).unwrap_or_default();
-        let mut wal = Wal { disk, bytes_len: 0, whole_len: 0, poisoned: false };
+        let mut wal = Wal { disk, bytes_len: 0, whole_len: 0, poisoned: false, mending: None };
         // Where it is shorter, the first sync never came back, and this node has not said anything yet.
         let begins_with = |magic: &[u8; 16]| bytes.starts_with(magic) || magic.starts_with(&bytes);
         let newcomer = begins_with(NEWCOMER_MAGIC);
@@ -108,27 +122,21 @@ impl<D: Disk> Wal<D> {
         }
         let Some(kept) = kept else {
             // Whatever is there is the beginning of the first frame.
-            if !bytes.is_empty() {
-                wal.disk.truncate(LOG, 0).map_err(io)?;
-            }
+            wal.mending = (!bytes.is_empty()).then_some(Mending::Cut);
             return Ok((wal, fresh.with_snapshot(snapshot)));
         };
-        wal.bytes_len = to_u64(at.min(bytes.len()));
-        if at < bytes.len() {
-            wal.disk.truncate(LOG, wal.bytes_len).map_err(io)?;
-            wal.disk.sync(LOG).map_err(io)?;
-        }
         let base = kept.base;
-        let kept = Kept { newcomer, ..kept.with_snapshot(snapshot) };
-        if kept.base != base {
-            // What is appended from now on would not follow what stands there.
-            let bytes = to_file(&kept);
-            wal.disk.replace(LOG, &bytes).map_err(io)?;
-            wal.bytes_len = to_u64(bytes.len());
+        if snapshot.as_ref().map_or(BEGINNING.index, |snapshot| snapshot.get_metadata().index) < base.index {
+            return Err(RaftError::NoSnapshot);
         }
-        let committed = kept.hard_state.commit;
-        if kept.last_index() < committed || kept.snapshot.as_ref().is_some_and(|s| s.get_metadata().index < kept.base.index) {
+        let kept = Kept { newcomer, ..kept.with_snapshot(snapshot) };
+        if kept.last_index() < kept.hard_state.commit {
             return Err(RaftError::Damaged { file: LOG, position: at });
+        }
+        (wal.bytes_len, wal.mending) = (to_u64(at), (at < bytes.len()).then_some(Mending::Cut));
+        if kept.base != base {
+            let bytes = to_file(&kept);
+            (wal.bytes_len, wal.mending) = (to_u64(bytes.len()), Some(Mending::Replace(bytes)));
         }
         Ok((wal, kept))
     }
@@ -149,11 +157,20 @@ impl<D: Disk> Wal<D> {
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), RaftError> {
         self.poisoned = true;
+        self.mend().map_err(io)?;
         self.disk.append(LOG, bytes).map_err(io)?;
         self.disk.sync(LOG).map_err(io)?;
         self.poisoned = false;
         self.bytes_len += to_u64(bytes.len());
         Ok(())
+    }
+
+    fn mend(&mut self) -> std::io::Result<()> {
+        match self.mending.take() {
+            None => Ok(()),
+            Some(Mending::Cut) => self.disk.truncate(LOG, self.bytes_len).and_then(|()| self.disk.sync(LOG)),
+            Some(Mending::Replace(bytes)) => self.disk.replace(LOG, &bytes),
+        }
     }
 
     /// Replaces the snapshot, then the log by what is still needed of it. A crash in between leaves the new snapshot and the old log.
@@ -167,7 +184,7 @@ impl<D: Disk> Wal<D> {
         }
         let bytes = to_file(kept);
         self.disk.replace(LOG, &bytes).map_err(io)?;
-        self.poisoned = false;
+        (self.poisoned, self.mending) = (false, None);
         self.bytes_len = to_u64(bytes.len());
         self.whole_len = self.bytes_len;
         Ok(())

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::world::{Faults, World, id};
-use crate::raft::{Output, Quorum, QuorumConfig, RaftError};
+use crate::raft::{Output, Quorum, QuorumConfig, RaftError, SNAPSHOT_FILE};
+use crate::types::limits;
 
 const LOG: &str = "raft.log";
 
@@ -85,6 +86,22 @@ fn damage_in_the_middle_is_no_crash() {
         world.nodes[&1].disk.0.borrow_mut().seen.insert("raft.snapshot".to_owned(), bad);
         assert!(entries(&world).is_err(), "{at}");
     }
+}
+
+#[test]
+fn a_log_that_begins_behind_its_snapshot_is_refused() {
+    let mut world = three();
+    world.compact(1);
+    let old = world.nodes[&1].disk.0.borrow().seen[SNAPSHOT_FILE].clone();
+    // Too long to stay below the next snapshot.
+    world.quorum(1).propose(vec![0; limits::RAFT_ENTRIES_KEPT_BYTES_MAX]).expect("leads");
+    world.drain(1);
+    world.compact(1);
+    assert!(entries(&world).is_ok());
+    world.nodes[&1].disk.0.borrow_mut().seen.insert(SNAPSHOT_FILE.to_owned(), old);
+    assert!(matches!(entries(&world), Err(RaftError::NoSnapshot)));
+    world.nodes[&1].disk.0.borrow_mut().seen.remove(SNAPSHOT_FILE);
+    assert!(matches!(entries(&world), Err(RaftError::NoSnapshot)));
 }
 
 #[test]
