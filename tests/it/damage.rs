@@ -82,11 +82,6 @@ fn keys_are(node: &Node, from: &str, expected: &str) {
     check(node, &["consume", "t", "-e", "-o", from, "-f", "%k"], expected);
 }
 
-#[track_caller]
-fn has_said(node: &Node, words: &str) {
-    until(words, LONG / 4, || node.stderr().contains(words).then_some(()));
-}
-
 #[test]
 fn whole_records_behind_damage_are_not_cut_off() {
     for (base, left) in [(0, "13456789"), (6, "12345679")] {
@@ -212,7 +207,7 @@ fn compaction_gives_damage_no_new_checksum() {
     let bytes = fs::read(data.file(0, "log")).unwrap();
     write_at(&data.file(0, "log"), bytes.windows(5).position(|bytes| bytes == b"first").unwrap() as u64, b"w");
     let node = data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]);
-    has_said(&node, "t-0: the segment from 0 is damaged at byte 0");
+    node.has_said("t-0: the segment from 0 is damaged at byte 0");
     data.fails("log verify", "problem");
 }
 
@@ -222,7 +217,7 @@ fn a_loss_is_told_once() {
         let data = Data::of_segments();
         fs::rename(data.path(lost), data.0.path().join("lost")).unwrap();
         let mut node = data.start(&[]);
-        has_said(&node, &format!("t-0 ends at offset {end}, and went to 9 before: those records are lost"));
+        node.has_said(&format!("t-0 ends at offset {end}, and went to 9 before: those records are lost"));
         ok(&node, &["produce", "t"], b"new\n");
         check(&node, &["consume", "t", "-e", "-o", "-1", "-f", "%o"], &end.to_string());
         node.kill();
@@ -236,7 +231,7 @@ fn a_copy_of_a_partition_is_set_aside() {
     assert!(Command::new("cp").arg("-r").args([data.path("t-0"), data.path("t-0-20260101")]).status().unwrap().success());
     fs::write(data.path("t-0/partition.metadata"), "version: 0\ntopic_id: BwcHBwcHRweHBwcHBwcHBw").unwrap();
     let mut node = data.start(&[]);
-    has_said(&node, "-stray holds no partition of this node");
+    node.has_said("-stray holds no partition of this node");
     node.stop();
     let folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
     let strays: Vec<PathBuf> = folders.filter(|folder| folder.to_string_lossy().ends_with("-stray")).collect();
@@ -258,7 +253,7 @@ fn a_start_that_is_noted_behind_the_end_deletes_no_records() {
     let data = Data::of_segments();
     fs::write(data.path("log-start-offset-checkpoint"), "0\n1\nt 0 10\n").unwrap();
     let mut node = data.start(&[]);
-    has_said(&node, "t-0 was noted to begin at offset 10, behind its end: it begins at 0");
+    node.has_said("t-0 was noted to begin at offset 10, behind its end: it begins at 0");
     ok(&node, &["produce", "t", "-k", "+"], b"a\nb\n");
     node.kill();
     keys_are(&data.start(&[]), "start", "123456789++");
@@ -289,7 +284,7 @@ fn a_damaged_commit_is_told_and_not_served() {
     });
     write_at(&data.path("__consumer_offsets-0/00000000000000000000.log"), 85, b"?");
     let mut node = data.start(&[]);
-    has_said(&node, "__consumer_offsets-0: the batch from offset 0 is damaged");
+    node.has_said("__consumer_offsets-0: the batch from offset 0 is damaged");
     node.stop();
     data.repair();
     check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
@@ -490,7 +485,7 @@ fn a_crash_soon_after_a_power_cut_finds_no_more_losses() {
     fs::File::options().write(true).open(data.file(6, "log")).unwrap().set_len(300_073).unwrap();
     ["klog-boot", ".kafka_cleanshutdown"].iter().for_each(|name| fs::remove_file(data.path(name)).unwrap());
     let mut node = data.start(&[]);
-    has_said(&node, "ends at offset 7, and went to 9 before");
+    node.has_said("ends at offset 7, and went to 9 before");
     node.kill();
     assert_eq!(data.start(&[]).stderr(), "");
 }
@@ -563,7 +558,7 @@ fn compaction_goes_by_no_wrong_offset() {
     for wrong in [0x80, 0x40] {
         let data = Data::of_segments();
         write_at(&data.file(0, "log"), 300_073, &[wrong]);
-        has_said(&data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]), "is damaged at byte 300073: offset");
+        data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]).has_said("is damaged at byte 300073: offset");
     }
 }
 
@@ -587,7 +582,7 @@ fn a_folder_that_is_put_in_after_a_crash_is_not_deleted() {
     let (theirs, data) = (Data::of_segments(), Data::after(|node| drop(ok(node, &["produce", "u"], b"1\n"))));
     fs::remove_file(data.path(".kafka_cleanshutdown")).unwrap();
     fs::rename(theirs.path("t-0"), data.path("t-0")).unwrap();
-    has_said(&data.start(&[]), "-stray holds no partition of this node");
+    data.start(&[]).has_said("-stray holds no partition of this node");
     // Whoever is told to look whether it is needed can.
     let mut folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
     let stray = folders.find(|folder| folder.to_string_lossy().ends_with("-stray")).unwrap();
@@ -638,7 +633,7 @@ fn is_told_when_read(harm: impl FnOnce(&Path), words: &str) {
     harm(&data.file(3, "log"));
     let mut consume = Command::new(env!("CARGO_BIN_EXE_klog"));
     let mut reader = consume.args(["-b", node.address(), "consume", "t", "-o", "3", "--timeout", "30s"]).spawn().unwrap();
-    has_said(&node, words);
+    node.has_said(words);
     reader.kill().and_then(|()| reader.wait()).unwrap();
 }
 

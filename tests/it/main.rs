@@ -60,6 +60,7 @@ mod quorum;
 mod raw;
 mod rdkafka;
 mod readme;
+mod refused_calls;
 mod replication;
 mod serve;
 mod support;

@@ -81,6 +81,12 @@ impl Node {
         Some(Node::open_through(command, data, arguments))
     }
 
+    /// Waits until the node has written these words to its stderr.
+    #[track_caller]
+    pub fn has_said(&self, words: &str) {
+        until(words, LONG / 4, || self.stderr().contains(words).then_some(()));
+    }
+
     fn open_through(mut command: Command, data: &Path, arguments: &[&str]) -> Node {
         let notes = data.with_extension("stderr");
         if let Some(parent) = data.parent() {

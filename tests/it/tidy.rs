@@ -34,6 +34,7 @@ const BINARY_ORDER: &[&str] = &[
     "flags",
     "output",
     "signals",
+    "threads",
     "report",
     "profiles",
     "client_file",

@@ -14,6 +14,7 @@ mod rights;
 mod session;
 mod signals;
 mod text;
+mod threads;
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -25,6 +25,8 @@ use crate::profiles::{self, Picked, Profile, Profiles};
 /// How long a verb that reads up to an end waits for a partition that nobody leads. Apache Kafka takes 13 s to elect after a crash.
 pub const LEADERLESS_MAX: Duration = Duration::from_secs(20);
 
+/// The threads on which the client of a verb works that moves much data.
+const WORKERS_COUNT: usize = 2;
 /// When a person begins to wonder why there is no answer.
 const SLOW_AFTER: Duration = Duration::from_secs(8);
 
@@ -59,7 +61,8 @@ impl Session {
 
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.
     pub fn open_parallel(target: Target) -> anyhow::Result<Session> {
-        let runtime = runtime_of(Builder::new_multi_thread().worker_threads(2))?;
+        crate::threads::check(WORKERS_COUNT)?;
+        let runtime = runtime_of(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
         let session = Session::connect(runtime, target)?;
         session.wait(session.client.reach()).map_err(|error| told(error, &session.named))?;
         Ok(session)

@@ -8,6 +8,7 @@ use crate::os::PrivateMemory;
 
 use super::flushes::Flushes;
 use super::node::Node;
+use super::notices::FileWork;
 
 /// How often each log is asked what is due: settings that are given in milliseconds are kept to about that.
 const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(1);
@@ -79,7 +80,10 @@ pub async fn removal(node: Arc<Node>) {
         // A start that finds a mark and no folder takes that for a loss, where the name is given to this node again by then.
         node.checkpoint_marks().await;
         // What cannot be removed now is found by the next start. The node is not held meanwhile: whoever stops it need not wait.
-        let _ = tokio::task::spawn_blocking(move || removals.into_iter().for_each(|removal| drop(removal.run()))).await;
+        let failures = move || removals.into_iter().filter_map(|removal| removal.run().err()).collect::<Vec<_>>();
+        for error in tokio::task::spawn_blocking(failures).await.unwrap_or_default() {
+            node.partitions.notices().file_failed(FileWork::Delete, &error);
+        }
     }
 }
 

@@ -297,10 +297,16 @@ impl Connection {
             tokio::time::sleep(gate.delay()).await;
         }
         loop {
-            match self.line.send(&mut self.outbox)? {
-                Sent::All => break,
-                Sent::Full => self.presence.wait_for(self.line.socket(), self.line.socket().writable()).await??,
-                Sent::OnDisk(region) => outbox::load(region).await,
+            match self.line.send(&mut self.outbox) {
+                Ok(Sent::All) => break,
+                Ok(Sent::Full) => self.presence.wait_for(self.line.socket(), self.line.socket().writable()).await??,
+                Ok(Sent::OnDisk(region)) => outbox::load(region).await,
+                Err(error) => {
+                    if let Some(records) = self.outbox.unreadable(&error) {
+                        self.cx.node.partitions.notices().unsent(records, error);
+                    }
+                    return Err(End::Broken);
+                }
             }
         }
         self.active = Instant::now();

@@ -2,6 +2,7 @@
 //! Owns the words, and that nothing is said over and over; must never know where they are written.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -10,7 +11,8 @@ use tokio::sync::Notify;
 
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
-use crate::log::FolderError;
+use crate::log::{FolderError, LogError};
+use crate::os::FileSlice;
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
@@ -45,6 +47,10 @@ pub(super) enum Notice {
     Vanished { folder: PathBuf },
     #[error("{tp} cannot be {what}: {why}. Other partitions that fail so will not be named")]
     Failed { tp: TopicPartition, what: Work, why: String },
+    #[error("{what}: {why}. Other files that fail so will not be named")]
+    FileFailed { what: FileWork, why: String },
+    #[error("{tp} takes no records until the node starts again: {why}. Other partitions that fail will not be named")]
+    Poisoned { tp: TopicPartition, why: String },
     #[error(
         "{tp}: a batch came damaged from the leader at offset {at}, and is asked for again: if this replica stays out of sync, klog log verify checks the leader's folder"
     )]
@@ -54,7 +60,7 @@ pub(super) enum Notice {
     #[error("{}: {why}; those whom it coordinates get no answer until the node is stopped for klog log repair", folder.display())]
     Coordinator { folder: PathBuf, why: String },
     #[error("{0}; the certificates from before serve on")]
-    Renewal(std::io::Error),
+    Renewal(io::Error),
     #[error("a client was sent away, and more of its kind will be without a word: {0}")]
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
@@ -70,6 +76,17 @@ pub(super) enum Work {
     Copy,
     #[error("read")]
     Read,
+}
+
+/// What a file's failure means, of which no answer tells.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(super) enum FileWork {
+    #[error("a partition cannot be opened or given up here; one that is to be opened takes no records, and is tried again each second")]
+    Follow,
+    #[error("what is to be deleted stays on the disk for now")]
+    Delete,
+    #[error("records cannot be read, and their readers get nothing")]
+    Send,
 }
 
 /// Why a connection is ended of which the client learns no more than that. The words have nothing of a client's choosing, so there are few.
@@ -142,9 +159,24 @@ impl Notices {
     }
 
     /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
-    pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &std::io::Error) {
-        let cause = format!("{what:?} {:?} {:?}", why.kind(), why.raw_os_error());
-        self.add_as(cause, &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
+    pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &io::Error) {
+        self.add_as(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
+    }
+
+    /// The same of work for which nobody waits.
+    pub(super) fn file_failed(&self, what: FileWork, why: &LogError) {
+        let cause = if let LogError::Io { source, .. } = why { cause_of(source) } else { String::new() };
+        self.add_as(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
+    }
+
+    /// Records that were found for an answer could not be put into it.
+    pub(super) fn unsent(&self, records: &FileSlice, source: io::Error) {
+        self.file_failed(FileWork::Send, &LogError::Io { path: records.file.path().unwrap_or_default(), source });
+    }
+
+    /// Told of the first partition alone: the node has to start again in any case.
+    pub(super) fn poisoned(&self, tp: &TopicPartition, why: String) {
+        self.add_as("poisoned".to_owned(), &Notice::Poisoned { tp: tp.clone(), why });
     }
 
     /// A follower's log ends `at` a batch that it does not take. Told once of a partition, wherever that happens next.
@@ -191,6 +223,10 @@ impl Notices {
     pub async fn added(&self) {
         self.added.notified().await;
     }
+}
+
+fn cause_of(error: &io::Error) -> String {
+    format!("{:?} {:?}", error.kind(), error.raw_os_error())
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
 use super::groups::OFFSETS_TOPIC;
-use super::notices::{Notice, Notices, Work};
+use super::notices::{FileWork, Notice, Notices, Work};
 use super::partition::Partition;
 use super::replication::Replication;
 use super::txn::TRANSACTIONS_TOPIC;
@@ -259,7 +259,12 @@ impl Partitions {
     /// Makes the partitions what the image says. Blocks for as long as folders are made or renamed. Does what it can: after an error the
     /// next call tries again to open what could not be opened.
     pub fn follow(&self, wanted: &Wanted<'_>) -> Result<(), PartitionsError> {
-        self.change(wanted, &Noted::nothing())
+        self.change(wanted, &Noted::nothing()).inspect_err(|error| {
+            // What is wrong with all of the folder is told with the state of its disk.
+            if let PartitionsError::Log(error) = error {
+                self.notices.file_failed(FileWork::Follow, error);
+            }
+        })
     }
 
     fn change(&self, wanted: &Wanted<'_>, noted: &Noted) -> Result<(), PartitionsError> {

@@ -213,15 +213,15 @@ impl Server {
             Some(at) => Some(bind(at).await?),
             None => None,
         };
-        let _waker = Waker::start(tokio::runtime::Handle::current())
-            .map_err(|error| StartError::Failed(format!("cannot start a thread: {error}")))?;
+        let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
+        let _waker = Waker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
         let reachable = reachable(&config, address, internal.as_ref().map(|(_, address)| *address));
         let for_nodes = reachable.internal.as_ref().map(|(host, port)| peers::address_text(host, *port));
         let opening = tokio::task::spawn_blocking(move || Node::open(config, for_nodes));
         let (node, parts) = opening.await.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
         opened(&node);
-        let queue = quorum::start(&node, parts);
+        let queue = quorum::start(&node, parts).map_err(no_thread)?;
         let http_address = http.as_ref().map(|(_, address)| *address);
         let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
         let (node, tasks) = (server.node.clone(), &mut server.tasks);

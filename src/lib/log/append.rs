@@ -73,7 +73,16 @@ impl Log {
 
     /// Whether the log refuses appends for good.
     pub fn is_poisoned(&self) -> bool {
-        self.poisoned
+        self.poison.is_some()
+    }
+
+    /// Why it does: what failed first.
+    pub fn poison(&self) -> Option<&str> {
+        self.poison.as_deref()
+    }
+
+    pub(super) fn poison_by(&mut self, why: &impl ToString) {
+        self.poison.get_or_insert_with(|| why.to_string());
     }
 
     /// Writes what was gathered. The space is there, so only a broken disk fails here; offsets were given out by then, and the log
@@ -85,7 +94,7 @@ impl Log {
         let Gathered { mut batches, .. } = std::mem::take(&mut self.gathered);
         let parts: Vec<&[u8]> = batches.iter().flat_map(|batch| [&batch.stamp[..], rest(&batch.header, &batch.bytes)]).collect();
         if let Err(error) = self.append_open().and_then(|appender| appender.append_reserved(&parts)) {
-            self.poisoned = true;
+            self.poison_by(&error);
             return Err(error);
         }
         let (folder, interval) = (Arc::clone(&self.folder), self.config.topic.index_interval_bytes);
@@ -177,7 +186,7 @@ impl Log {
     fn append(&mut self, header: &BatchHeader, bytes: &[u8], marker: Option<Marker>, now: WallMs) -> Result<(), AppendError> {
         assert!(self.end.get() <= header.base_offset, "offsets only grow");
         self.publish()?;
-        if self.poisoned {
+        if self.is_poisoned() {
             return Err(AppendError::Poisoned);
         }
         let last = last_of(header);
@@ -202,7 +211,7 @@ impl Log {
             self.publish()?;
         }
         let small = header.total_len() < GATHERED_BATCH_BYTES_MIN && !self.has_gathered();
-        if self.poisoned || small || GATHERED_BYTES_MAX < bytes_len || self.append_must_roll(&header, last_of(&header), now) {
+        if self.is_poisoned() || small || GATHERED_BYTES_MAX < bytes_len || self.append_must_roll(&header, last_of(&header), now) {
             return self.append(&header, bytes, marker, now);
         }
         let ahead = self.gathered.bytes_len + bytes_len;

@@ -300,7 +300,7 @@ impl Log {
     /// active segment, nothing at or above `cleanable_end`, nothing younger than `min.compaction.lag.ms`. One job at a time.
     pub fn compact_job(&self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
-        if !topic.compact || self.poisoned {
+        if !topic.compact || self.is_poisoned() {
             return Ok(None);
         }
         let clean_to = if self.cleaned_to < self.start { self.start } else { self.cleaned_to };
@@ -385,8 +385,10 @@ impl Log {
         let Some(mut new) = made.segments.pop() else { return Ok(()) };
         let (at, mut taken) = (self.segment_of(new.base), 0);
         let done = steps.into_iter().try_for_each(|step| step.take().map(|()| taken += 1));
-        if done.is_err() && 0 < taken {
-            self.poisoned = true;
+        if let Err(error) = &done
+            && 0 < taken
+        {
+            self.poison_by(error);
             new.do_without_indexes();
         }
         if STEPS_UNTIL_LOG <= taken {

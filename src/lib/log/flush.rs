@@ -104,7 +104,7 @@ impl Log {
         if self.end <= self.recovery_point {
             return Ok(None);
         }
-        if self.poisoned {
+        if self.is_poisoned() {
             return Err(LogError::Poisoned);
         }
         self.flush_job_for(Reach::All).map(Some)
@@ -112,7 +112,7 @@ impl Log {
 
     /// Whether [`Log::closed_flush_job`] has something to do.
     pub fn has_closed_unsynced(&self) -> bool {
-        !self.poisoned && self.sealed_end < self.active().base
+        !self.is_poisoned() && self.sealed_end < self.active().base
     }
 
     /// What brings the closed segments to the disk, so that no start has to read them again; `None` where they are there. It leaves the active
@@ -173,7 +173,9 @@ impl Log {
                 Ok(())
             }
             Err(error) => {
-                self.poisoned |= !matches!(&error, LogError::Io { source, .. } if is_out_of_files(source));
+                if !matches!(&error, LogError::Io { source, .. } if is_out_of_files(source)) {
+                    self.poison_by(&error);
+                }
                 Err(error)
             }
         }
@@ -191,7 +193,7 @@ impl Log {
     /// Gives back what was allocated ahead, and leaves indexes and a producer snapshot: the log opens without a scan afterwards.
     /// [`DataFolder::mark_clean`](super::DataFolder::mark_clean) brings all closed logs to the disk in one go.
     pub fn close(mut self, now: WallMs) -> Result<(), LogError> {
-        if self.poisoned {
+        if self.is_poisoned() {
             return Err(LogError::Poisoned);
         }
         let folder = Arc::clone(&self.folder);

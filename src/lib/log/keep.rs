@@ -99,7 +99,9 @@ impl Log {
     /// (`log.retention.check.interval.ms`); those below the log's start go in any case.
     pub fn housekeeping(&mut self, now: WallMs, high_watermark: Offset, retention: bool) -> Result<Housekeeping, LogError> {
         // Where somebody has deleted the file, what is appended would be acknowledged, and never read.
-        self.poisoned |= self.appender.as_ref().is_some_and(|appender| appender.file().is_deleted());
+        if self.appender.as_ref().is_some_and(|appender| appender.file().is_deleted()) {
+            self.poison_by(&"its last segment was deleted");
+        }
         self.producers.settle(high_watermark);
         self.expire_producers(now);
         self.verifications.expire(now, self.config.producer_expiry_ms);
@@ -115,7 +117,7 @@ impl Log {
         if !keeps_spare && let Some(spare) = self.spare_set_aside() {
             removal.get_or_insert_default().paths.push(spare);
         }
-        let flush_to = (!self.poisoned && self.flush_due(now)).then_some(self.end);
+        let flush_to = (!self.is_poisoned() && self.flush_due(now)).then_some(self.end);
         Ok(Housekeeping { removal, flush_to, write_back, start_moved: start < self.start })
     }
 
@@ -132,7 +134,7 @@ impl Log {
     /// Keeps `max.compaction.lag.ms` where no append comes to close the segment: what a tombstone deletes is to go in time. By the times of
     /// the records, each that comes with an old one would have all of the log compacted again.
     fn roll_for_compaction(&mut self, now: WallMs) -> io::Result<()> {
-        if self.active().bytes_len == 0 || self.poisoned {
+        if self.active().bytes_len == 0 || self.is_poisoned() {
             return Ok(());
         }
         let age_ms = now.0.saturating_sub(self.active_mut().held_since.get_or_insert(now).0);
@@ -147,7 +149,7 @@ impl Log {
         }
         // A log that never rests would come to hold a descriptor for each of its segments. Who reads one opens it again.
         self.segments.iter_mut().take_while(|segment| segment.base < self.sealed_end).for_each(Segment::cool);
-        if self.bytes_since_snapshot < SNAPSHOT_BYTES || self.poisoned {
+        if self.bytes_since_snapshot < SNAPSHOT_BYTES || self.is_poisoned() {
             return Ok(());
         }
         let folder = Arc::clone(&self.folder);
@@ -290,7 +292,7 @@ impl Log {
             Cut::Done => return Ok(()),
             // The segment is to stay after all, and only a start makes its indexes again.
             Cut::AmidSegment => {
-                self.poisoned = true;
+                self.poison_by(&"some files of a segment could not be removed");
                 return Ok(());
             }
             Cut::Begun if self.start == self.end => self.truncate_whole(self.end, now),

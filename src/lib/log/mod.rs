@@ -124,7 +124,8 @@ pub struct Log {
     /// How often the log was cut: a job from before a cut speaks of what is not there any more.
     cuts_count: u64,
     cut: Cut,
-    poisoned: bool,
+    /// What failed, where the log refuses appends for good.
+    poison: Option<String>,
     /// Behind the records of the active segment, and before `end`.
     gathered: Gathered,
     /// Since the last housekeeping.

@@ -164,7 +164,7 @@ impl Log {
             cleaned_to: Offset::ZERO,
             cuts_count: 0,
             cut: Cut::Done,
-            poisoned: false,
+            poison: None,
             gathered: Gathered::default(),
             touched: false,
             last_flush: now,

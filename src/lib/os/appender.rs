@@ -21,6 +21,7 @@ use memmap2::{Advice, MmapMut, MmapOptions};
 use nix::fcntl::{FallocateFlags, posix_fallocate};
 use nix::sys::uio::pwritev;
 
+use super::durable::is_unsupported;
 use super::{FullLen, LogFile};
 
 /// The largest window, in bytes.
@@ -451,7 +452,10 @@ impl Appender {
         self.cut_tail()?;
         let Some(last) = self.end.checked_sub(1) else { return Ok(()) };
         // This is what has ext4 note the length at once; with the bytes it comes only when these are written back.
-        Ok(posix_fallocate(self.file.file.as_fd(), i64::try_from(last).map_err(io::Error::other)?, 1)?)
+        match posix_fallocate(self.file.file.as_fd(), i64::try_from(last).map_err(io::Error::other)?, 1).map_err(io::Error::from) {
+            Err(error) if is_unsupported(&error) => Ok(()),
+            noted => noted,
+        }
     }
 
     /// Cuts the file to `end`, which published bytes behind it do not survive: a reader of these must have been told before.

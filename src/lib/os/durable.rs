@@ -64,14 +64,27 @@ pub fn is_out_of_files(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
-/// Brings the names in a folder to the disk: after files were made, renamed or removed in it.
+/// Whether a call failed because the file system or the sandbox has no such call. That says nothing of the disk.
+pub(super) fn is_unsupported(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS | libc::EOPNOTSUPP))
+}
+
+/// Brings the names in a folder to the disk: after files were made, renamed or removed in it. Folders that a virtual machine shares with its host,
+/// or that lie on another machine, may have no such call; nothing can be done there.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
+    match File::open(path)?.sync_all() {
+        Err(error) if is_unsupported(&error) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Brings everything that was written to the file system of `path` to the disk: for thousands of files quicker than one after the other.
 pub fn sync_all(path: &Path) -> io::Result<()> {
-    nix::unistd::syncfs(File::open(path)?).map_err(io::Error::from)
+    match nix::unistd::syncfs(File::open(path)?).map_err(io::Error::from) {
+        Err(error) if is_unsupported(&error) => nix::unistd::sync(),
+        synced => synced?,
+    }
+    Ok(())
 }
 
 /// Removes a folder and what is in it; one that is gone already is fine.

@@ -14,6 +14,8 @@ use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE
 use nix::sys::sendfile::sendfile64;
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
+use super::durable::is_unsupported;
+
 /// An open file. It stays readable for whoever holds it, after it was renamed or deleted too.
 #[derive(Debug)]
 pub struct LogFile {
@@ -105,6 +107,11 @@ impl LogFile {
     /// Has the disk begin to write a range, and does not wait for it. Proves nothing: [`LogFile::sync`] does.
     pub(super) fn start_write_back(&self, from: u64, bytes_len: u64) -> io::Result<()> {
         sync_range(&self.file, from, bytes_len, SYNC_FILE_RANGE_WRITE)
+    }
+
+    /// The name that it has now, for a message; `None` where the system does not say.
+    pub fn path(&self) -> Option<PathBuf> {
+        std::fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd())).ok()
     }
 
     /// Whether no name leads to it any more.
@@ -305,13 +312,14 @@ impl Uncached {
 }
 
 /// Sends what follows the first `sent` bytes of the slice, in one call, and returns how many bytes went.
-/// A full socket is `WouldBlock`; a file that ended early is `UnexpectedEof`.
+/// A full socket is `WouldBlock`; a file that ended early is `UnexpectedEof`. From a file system without that call, a piece goes as a copy.
 pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::Result<usize> {
     let Some(left) = slice.bytes_len.checked_sub(sent).filter(|left| 0 < *left) else { return Ok(0) };
     let mut position = i64::try_from(slice.position + sent as u64).map_err(io::Error::other)?;
-    match sendfile64(socket, &slice.file.file, Some(&mut position), left)? {
-        0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        n => Ok(n),
+    match sendfile64(socket, &slice.file.file, Some(&mut position), left).map_err(io::Error::from) {
+        Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
+        Err(error) if is_unsupported(&error) => Ok(nix::unistd::write(socket, &slice.part(sent, LOAD_BYTES).to_vec()?)?),
+        sent => sent,
     }
 }
 

@@ -6,6 +6,7 @@ mod settings_file;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,12 +19,16 @@ use klog::config;
 use klog::types::BrokerId;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
+use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
 
 use self::kafka_keys::Listeners;
 use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
+
+/// Beside one for each core: two of the quorum, one that wakes, and one for the disk.
+const OWN_THREADS_MIN: usize = 4;
 
 /// Runs the node.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -36,7 +41,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("taking SIGXFSZ over")?;
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting the runtime")?;
+    // As tokio would choose.
+    let asked = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
+    let workers_count = asked.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get);
+    crate::threads::check(workers_count + OWN_THREADS_MIN)?;
+    let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("starting the runtime")?;
     let outcome = runtime.block_on(serve(config, talk));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();

@@ -6,6 +6,7 @@ use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
 
 use bytes::Bytes;
+use nix::libc::{EIO, ESTALE};
 use nix::sys::socket::{MsgFlags, send, sendmsg, setsockopt, sockopt};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -159,6 +160,12 @@ impl Outbox {
     /// How many bytes wait, those in files included.
     pub fn waiting(&self) -> usize {
         self.answers.writer.bytes.len() - self.sent + self.answers.slices.iter().map(|slice| slice.bytes_len).sum::<usize>() - self.gap_sent
+    }
+
+    /// The region to blame where sending has failed with an error that no socket gives.
+    pub fn unreadable(&self, error: &io::Error) -> Option<&FileSlice> {
+        let is_of_file = error.kind() == io::ErrorKind::UnexpectedEof || matches!(error.raw_os_error(), Some(EIO | ESTALE));
+        self.answers.slices.front().filter(|_| is_of_file)
     }
 
     /// Sends what can be sent without waiting.

@@ -432,8 +432,12 @@ impl Fetch {
         let (mut slices, mut copied) = (Vec::new(), 0);
         let mut answers = Vec::with_capacity(wanted.len());
         let mut leaders = BTreeSet::new();
+        let mut records_of = |slice: FileSlice| {
+            let records = partition_answer_records(&slice, &mut slices, &mut copied);
+            records.map_err(|error| self.cx.node.partitions.notices().unsent(&slice, error)).ok()
+        };
         for ((topic, asked), part) in wanted.iter().zip(tried.parts) {
-            let answer = partition_answer(self.version, asked.partition, part, &mut slices, &mut copied);
+            let answer = partition_answer(self.version, asked.partition, part, &mut records_of);
             leaders.extend(BrokerId::new(answer.current_leader.leader_id));
             answers.push((topic.clone(), answer));
         }
@@ -469,18 +473,18 @@ fn once_each<'a, T>(partitions: impl Iterator<Item = &'a Arc<T>>) -> Vec<&'a Arc
     partitions
 }
 
-fn partition_answer(version: i16, index: i32, part: Part, slices: &mut Vec<FileSlice>, copied: &mut usize) -> ResponsePartition {
+fn partition_answer(version: i16, index: i32, part: Part, records_of: &mut impl FnMut(FileSlice) -> Option<Records>) -> ResponsePartition {
     let got = match part {
         // Kafka has an empty list here and null below; both mean none.
         Part::Unknown(code) => return ResponsePartition { aborted_transactions: Some(Vec::new()), ..error_partition(index, code) },
         Part::Refused(error) => return refused_partition(version, index, &error),
         Part::Got(got) => got,
         Part::Nearer(got, nearer) => {
-            let answer = partition_answer(version, index, Part::Got(Box::new(ReadGot { slice: None, ..*got })), slices, copied);
+            let answer = partition_answer(version, index, Part::Got(Box::new(ReadGot { slice: None, ..*got })), records_of);
             return ResponsePartition { preferred_read_replica: nearer.get(), ..answer };
         }
     };
-    let Ok(records) = got.slice.map_or(Ok(Records::EMPTY), |slice| partition_answer_records(slice, slices, copied)) else {
+    let Some(records) = got.slice.map_or(Some(Records::EMPTY), records_of) else {
         return error_partition(index, ErrorCode::KafkaStorageError);
     };
     let aborted = got.aborted.map(|aborted| {
@@ -503,7 +507,7 @@ fn partition_answer(version: i16, index: i32, part: Part, slices: &mut Vec<FileS
 }
 
 /// A copy of few records that lie in memory; all others are left to the connection, which waits for the disk without holding anybody up.
-fn partition_answer_records(slice: FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
+fn partition_answer_records(slice: &FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
     let bytes_len = slice.bytes_len;
     if bytes_len < SENDFILE_BYTES_MIN
         && *copied < COPIED_BYTES_MAX
@@ -512,7 +516,7 @@ fn partition_answer_records(slice: FileSlice, slices: &mut Vec<FileSlice>, copie
         *copied += bytes_len;
         return Ok(Records::Here(bytes.into()));
     }
-    slices.push(slice);
+    slices.push(slice.clone());
     Ok(Records::Elsewhere { slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"), bytes_len })
 }
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::log::{Log, LogError};
+use crate::log::{LogError, Removal};
 use crate::types::{Clock, Offset};
 
+use super::super::notices::FileWork;
 use super::{Partition, Partitions};
 
 impl Partitions {
@@ -34,18 +35,19 @@ impl Partitions {
         self.table().partitions().map(|partition| work(partition)).fold(Ok(()), Result::and)
     }
 
-    /// A log in trouble refuses appends itself; here is nobody who could be told.
     fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Option<Offset> {
         let due = partition.housekeeping(clock.wall(), retention);
-        if partition.with_log(Log::is_poisoned) == Some(true) {
+        if let Some(why) = partition.with_log(|log| log.poison().map(str::to_owned)).flatten() {
+            self.notices.poisoned(partition.tp(), why);
             self.folder.distrust();
         }
-        let due = due.ok()?;
+        let undeleted = |error: &LogError| self.notices.file_failed(FileWork::Delete, error);
+        let due = due.inspect_err(undeleted).ok()?;
         if let Some(write_back) = due.write_back {
             write_back.run();
         }
-        if let Some(removal) = due.removal {
-            let _ = removal.run();
+        if let Some(Err(error)) = due.removal.map(Removal::run) {
+            undeleted(&error);
         }
         due.flush_to
     }

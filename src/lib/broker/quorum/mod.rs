@@ -21,6 +21,7 @@ pub(super) use driver::Ask as DriverAsk;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -183,7 +184,7 @@ impl QuorumHandle {
 }
 
 /// Starts the quorum's threads. They end when the handle is told to stop.
-pub fn start(node: &Arc<Node>, parts: Parts) -> mpsc::Receiver<controller::Ask> {
+pub fn start(node: &Arc<Node>, parts: Parts) -> io::Result<mpsc::Receiver<controller::Ask>> {
     let Parts { quorum, driver, applier, controller } = parts;
     let work = Driver {
         quorum,
@@ -201,15 +202,16 @@ pub fn start(node: &Arc<Node>, parts: Parts) -> mpsc::Receiver<controller::Ask> 
         }
         // Nothing is committed any more, so the applier may go too.
         let _ = failing.quorum.applier.send(applier::Ask::Stop);
-    });
+    })?;
     let own = node.clone();
     let applying = thread("klog-applier", move || {
         if let Err(why) = watched(|| Applier::new(own.clone()).run(&applier)) {
             own.quorum.failed.send_replace(Some(why));
         }
-    });
+    })
+    .inspect_err(|_| node.quorum.stop())?;
     node.quorum.threads.lock().unwrap_or_else(PoisonError::into_inner).extend([driving, applying]);
-    controller
+    Ok(controller)
 }
 
 /// Has something done, and says why it ended where it failed.
@@ -220,8 +222,8 @@ fn watched<E: Display>(work: impl FnOnce() -> Result<(), E>) -> Result<(), Strin
     }
 }
 
-fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(work).expect("a node that cannot have two threads can do nothing")
+fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
 /// The controller's task, while this node is it.

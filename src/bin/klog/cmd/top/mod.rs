@@ -118,7 +118,7 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
     let mut screen = Screen::open()?;
     let (events_in, mut events) = mpsc::channel(16);
     // It ends with the process, or with the terminal.
-    std::thread::spawn(move || while event::read().is_ok_and(|event| events_in.blocking_send(event).is_ok()) {});
+    std::thread::Builder::new().spawn(move || while event::read().is_ok_and(|event| events_in.blocking_send(event).is_ok()) {})?;
     let (looks_in, mut looks) = mpsc::channel(1);
     let mut tasks = JoinSet::new();
     tasks.spawn(async move {

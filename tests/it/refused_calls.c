@@ -1,0 +1,31 @@
+/* Preloaded into a node: each call below fails for as long as FOLDER has a file of its name, with the errno that is that file's length. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/types.h>
+
+static int refusal(const char *path) {
+    struct stat file;
+    return stat(path, &file) == 0 ? (int)file.st_size : 0;
+}
+
+#define REFUSAL(call) refusal(FOLDER "/" #call)
+#define REAL(call) ((__typeof__(call) *)dlsym(RTLD_NEXT, #call))
+#define UNLESS(error, done) do { int number = (error); if (number) { errno = number; return -1; } return done; } while (0)
+
+ssize_t sendfile64(int to, int from, off64_t *at, size_t len) { UNLESS(REFUSAL(sendfile64), REAL(sendfile64)(to, from, at, len)); }
+int fdatasync(int fd) { UNLESS(REFUSAL(fdatasync), REAL(fdatasync)(fd)); }
+int syncfs(int fd) { UNLESS(REFUSAL(syncfs), REAL(syncfs)(fd)); }
+int unlink(const char *path) { UNLESS(REFUSAL(unlink), REAL(unlink)(path)); }
+
+/* Of folders only. */
+int fsync(int fd) {
+    struct stat file;
+    UNLESS(fstat(fd, &file) == 0 && S_ISDIR(file.st_mode) ? REFUSAL(fsync) : 0, REAL(fsync)(fd));
+}
+
+int posix_fallocate(int fd, off_t at, off_t len) {
+    int number = REFUSAL(posix_fallocate);
+    return number ? number : REAL(posix_fallocate)(fd, at, len);
+}
