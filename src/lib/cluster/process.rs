@@ -187,9 +187,10 @@ impl Process {
     }
 }
 
-/// What the process does and when it began, from the one line of `/proc/PID/stat`.
+/// What the process does and when it began, from the one line of its first thread's `stat`. Not from `/proc/PID/stat`: QEMU, by which containers of
+/// another architecture run, makes that up for a process that asks about itself, with a beginning that nobody else sees.
 fn stat(pid: i32) -> Option<(Life, u64)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/stat")).ok()?;
     parse_stat(&text)
 }
 
