@@ -27,8 +27,8 @@ use crate::support::{LONG, until};
 const PATIENT: &str = "broker.session.timeout.ms=20000";
 
 /// A cluster of three that runs.
-struct Trio {
-    place: Place,
+pub struct Trio {
+    pub place: Place,
     /// Where clients reach the nodes: they come back to their ports.
     addresses: Vec<String>,
 }
@@ -42,17 +42,17 @@ impl Trio {
         Trio::of_place(place)
     }
 
-    fn of_place(place: Place) -> Trio {
+    pub fn of_place(place: Place) -> Trio {
         let status = place.status();
         let addresses = status["nodes"].as_array().unwrap().iter().map(|node| node["address"].as_str().unwrap().to_owned()).collect();
         Trio { place, addresses }
     }
 
-    fn of(&self, id: i32, what: &str) -> Value {
+    pub fn of(&self, id: i32, what: &str) -> Value {
         self.place.status()["nodes"].as_array().unwrap().iter().find(|node| node["id"] == id).map(|node| node[what].clone()).unwrap()
     }
 
-    fn controller(&self) -> i32 {
+    pub fn controller(&self) -> i32 {
         until("there is a controller", LONG, || [1, 2, 3].into_iter().find(|id| self.of(*id, "role") == "controller"))
     }
 
@@ -60,12 +60,12 @@ impl Trio {
         &self.addresses[usize::try_from(id).unwrap() - 1]
     }
 
-    fn raw(&self, id: i32) -> Raw {
+    pub fn raw(&self, id: i32) -> Raw {
         Raw::connect(self.address(id)).unwrap()
     }
 
     /// One topic of one partition on these nodes, the first of which is to lead.
-    fn create(&self, name: &str, replicas: &[i32], configs: &[(&str, &str)]) {
+    pub fn create(&self, name: &str, replicas: &[i32], configs: &[(&str, &str)]) {
         let assignment = RequestAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
         let configs = configs.iter().map(|(name, value)| RequestConfig { name: (*name).into(), value: Some((*value).into()) });
         let topic = RequestTopic {
@@ -87,17 +87,17 @@ impl Trio {
     }
 
     /// Waits until a node shows a partition so.
-    fn comes_to(&self, through: i32, name: &str, what: &str, is_so: impl Fn(&ResponsePartition) -> bool) -> ResponsePartition {
+    pub fn comes_to(&self, through: i32, name: &str, what: &str, is_so: impl Fn(&ResponsePartition) -> bool) -> ResponsePartition {
         let mut raw = self.raw(through);
         until(&format!("{name}: {what}"), LONG, || self.partition(&mut raw, name).filter(|partition| is_so(partition)))
     }
 
-    fn produce(&self, to: i32, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
+    pub fn produce(&self, to: i32, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
         produce(&mut self.raw(to), name, acks, value)
     }
 
     /// All that a consumer sees.
-    fn values(&self, from: i32, name: &str) -> Vec<String> {
+    pub fn values(&self, from: i32, name: &str) -> Vec<String> {
         let partition = k01::RequestPartition { partition_max_bytes: 1 << 20, ..k01::RequestPartition::default() };
         let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..k01::RequestTopic::default() };
         let answer = self.raw(from).call(11, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
@@ -111,7 +111,7 @@ impl Trio {
     }
 }
 
-fn produce(to: &mut Raw, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
+pub fn produce(to: &mut Raw, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000, None, Some(value), &[]).unwrap();
     let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
@@ -120,8 +120,9 @@ fn produce(to: &mut Raw, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
     ErrorCode::from(to.call(9, &request).responses[0].partition_responses[0].error_code)
 }
 
-fn isr_is(members: &[i32]) -> impl Fn(&ResponsePartition) -> bool {
-    let members = members.to_vec();
+pub fn isr_is(members: &[i32]) -> impl Fn(&ResponsePartition) -> bool {
+    let mut members = members.to_vec();
+    members.sort_unstable();
     move |partition| {
         let mut isr = partition.isr_nodes.clone();
         isr.sort_unstable();

@@ -3,10 +3,17 @@
 use std::fs;
 use std::process::Command;
 
+use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::wire::error::ErrorCode;
 use nix::errno::Errno;
 
 use crate::cli_records::{check, ok};
+use crate::cluster_faults::{Trio, isr_is, produce};
+use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
+
+/// A call that is refused with this does not return until it is allowed.
+const HANGS: Errno = Errno::EINPROGRESS;
 
 /// A data folder, and the files that say which calls fail.
 struct System(tempfile::TempDir);
@@ -21,8 +28,24 @@ impl System {
     }
 
     fn start(&self) -> Node {
-        let preloaded = self.0.path().join("refuse.so");
-        Node::open_with(&self.0.path().join("data"), &["--set", "log.segment.bytes=1048576"], ("LD_PRELOAD", preloaded.to_str().unwrap()))
+        Node::open_with(&self.0.path().join("data"), &["--set", "log.segment.bytes=1048576"], ("LD_PRELOAD", &self.library()))
+    }
+
+    /// Three nodes whose disks may hang for three seconds.
+    fn start_trio(&self, session_ms: u32) -> Trio {
+        let place = Place::new();
+        let mut up = place.command(&["cluster", "up", "-d", "--port", "auto", "--set", "replica.lag.time.max.ms=3000", "--set"]);
+        let up = up.arg(format!("broker.session.timeout.ms={session_ms}")).env("LD_PRELOAD", self.library()).output().unwrap();
+        assert!(up.status.success(), "{up:?}");
+        Trio::of_place(place)
+    }
+
+    fn library(&self) -> String {
+        self.0.path().join("refuse.so").display().to_string()
+    }
+
+    fn allow(&self, call: &str) {
+        fs::remove_file(self.0.path().join(call)).unwrap();
     }
 
     fn refuse(&self, call: &str, errno: Errno) {
@@ -60,7 +83,7 @@ fn records_that_cannot_be_sent_are_told() {
     reader.args(["consume", "t", "-b", node.address(), "-f", "%k", "-e"]).timeout(LONG / 4);
     let read = std::thread::spawn(move || reader.output().unwrap());
     node.has_said("t-0/00000000000000000000.log: Input/output error");
-    fs::remove_file(system.0.path().join("sendfile64")).unwrap();
+    system.allow("sendfile64");
     assert_eq!(read.join().unwrap().stdout, b"1234");
 }
 
@@ -108,4 +131,59 @@ fn a_verb_that_gets_no_threads_says_so() {
         let output = klog.timeout(LONG / 4).output().unwrap();
         assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("ulimit -u"), "{words}: {output:?}");
     }
+}
+
+/// The numbers of the nodes.
+fn controller_last(trio: &Trio) -> [i32; 3] {
+    let controller = trio.controller();
+    [controller % 3 + 1, (controller + 1) % 3 + 1, controller]
+}
+
+#[test]
+fn a_controller_whose_disk_hangs_takes_no_other_node_along() {
+    let system = System::new();
+    let trio = system.start_trio(8_000);
+    let [a, b, hung] = controller_last(&trio);
+    let call = format!("mkdir.{}", trio.of(hung, "pid"));
+    system.refuse(&call, HANGS);
+    trio.create("t", &[a, hung, b], &[]);
+    trio.comes_to(a, "t", "it is out", isr_is(&[a, b]));
+    assert_eq!(trio.produce(a, "t", -1, b"a"), ErrorCode::None);
+    let brokers = || trio.raw(a).call(0, &DescribeClusterRequest::default()).brokers;
+    until("it is fenced", LONG, || brokers().iter().all(|broker| broker.broker_id != hung).then_some(()));
+    system.allow(&call);
+    trio.comes_to(a, "t", "it is back", isr_is(&[1, 2, 3]));
+    assert!(trio.place.cluster(&format!("logs {hung}")).stdout.contains("has applied no metadata for a long time"));
+}
+
+#[test]
+fn a_leader_whose_disk_gives_errors_has_others_lead_until_that_has_passed() {
+    let system = System::new();
+    let trio = system.start_trio(20_000);
+    let [ill, a, b] = controller_last(&trio);
+    trio.create("t", &[ill, a, b], &[]);
+    let call = format!("pwritev.{}", trio.of(ill, "pid"));
+    system.refuse(&call, Errno::EIO);
+    until("it leads no more", LONG, || (trio.produce(ill, "t", -1, b"a") == ErrorCode::NotLeaderOrFollower).then_some(()));
+    let leader = trio.comes_to(a, "t", "the others go on", isr_is(&[a, b])).leader_id;
+    until("a record is taken", LONG, || (trio.produce(leader, "t", -1, b"b") == ErrorCode::None).then_some(()));
+    system.allow(&call);
+    trio.comes_to(a, "t", "it is back", isr_is(&[1, 2, 3]));
+    assert_eq!(trio.values(leader, "t"), ["b"]);
+}
+
+#[test]
+fn a_leader_whose_sync_hangs_has_others_lead() {
+    let system = System::new();
+    let trio = system.start_trio(20_000);
+    let [hung, a, b] = controller_last(&trio);
+    trio.create("t", &[hung, a, b], &[("flush.messages", "1")]);
+    let call = format!("fdatasync.{}", trio.of(hung, "pid"));
+    system.refuse(&call, HANGS);
+    let mut to = trio.raw(hung);
+    let waiting = std::thread::spawn(move || produce(&mut to, "t", 1, b"a"));
+    until("it says so", LONG, || trio.place.cluster(&format!("logs {hung}")).stdout.contains("gives errors, or hangs").then_some(()));
+    trio.comes_to(a, "t", "the others go on", isr_is(&[a, b]));
+    system.allow(&call);
+    waiting.join().unwrap();
 }

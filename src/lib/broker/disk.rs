@@ -1,12 +1,14 @@
 //! Whether the disk under the data folder takes what the node has to write, and who wants to know when that changes.
 //! Owns when a disk counts as full; must never know what the node does then.
 
+use std::io;
 use std::path::Path;
+use std::time::Instant;
 
 use tokio::sync::watch;
 
 use crate::log::DataFolder;
-use crate::os::{DiskSpace, disk_space, is_unwritable};
+use crate::os::{DiskSpace, disk_space, is_of_disk, is_unwritable};
 use crate::types::limits;
 
 /// How the disk does.
@@ -20,6 +22,30 @@ pub enum DiskState {
     Unwritable,
     /// It failed to keep something that was written: the node trusts it again after a new start.
     Failing,
+    /// It gives errors again and again, or a sync that somebody waits for does not end. That may pass.
+    Faltering,
+}
+
+/// The first and the last of errors of the disk itself that came one soon after the other.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Errors(Option<(Instant, Instant)>);
+
+impl Errors {
+    /// Counts an error, if it is the disk's own. What is lacking, or is forbidden, may be so on all nodes alike.
+    pub fn note(&mut self, error: &io::Error, now: Instant) {
+        if is_of_disk(error) {
+            self.0 = Some((self.recent(now).map_or(now, |(first, _)| first), now));
+        }
+    }
+
+    /// Whether they have gone on for some time, and are not over.
+    pub fn go_on(self, now: Instant) -> bool {
+        self.recent(now).is_some_and(|(first, last)| first + limits::DISK_ERRORS_FOR <= last)
+    }
+
+    fn recent(self, now: Instant) -> Option<(Instant, Instant)> {
+        self.0.filter(|(_, last)| now < *last + limits::DISK_ERRORS_OVER_AFTER)
+    }
 }
 
 /// The disk's state, as of the last look.
@@ -55,16 +81,18 @@ impl Disk {
         self.compaction.send_if_modified(|known| std::mem::replace(known, failure).is_some() != known.is_some());
     }
 
-    /// Looks at it anew.
-    pub(super) fn look(&self, folder: &DataFolder) -> DiskState {
+    /// Looks at it anew. That it `falters` is known to those who use it.
+    pub(super) fn look(&self, folder: &DataFolder, falters: bool) -> DiskState {
         let state = if folder.is_failing() {
             DiskState::Failing
         } else if is_unwritable(folder.path()) || folder.check_in_place().is_err() {
             DiskState::Unwritable
-        } else if has_room(folder.path(), self.state() == DiskState::Full) {
-            DiskState::Good
-        } else {
+        } else if !has_room(folder.path(), self.state() == DiskState::Full) {
             DiskState::Full
+        } else if falters {
+            DiskState::Faltering
+        } else {
+            DiskState::Good
         };
         self.state.send_if_modified(|known| std::mem::replace(known, state) != state);
         state
@@ -77,4 +105,30 @@ fn has_room(path: &Path, was_full: bool) -> bool {
     let has_files = |space: DiskSpace| space.files_usable.is_none_or(|usable| times * limits::DISK_ROOM_FILES_MIN <= usable);
     // What cannot be asked is known by what it does.
     disk_space(path).map_or(true, |space| times * limits::DISK_ROOM_BYTES_MIN <= space.bytes_usable && has_files(space))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use nix::errno::Errno;
+
+    use super::*;
+
+    #[test]
+    fn only_errors_of_the_disk_that_go_on_count() {
+        let began = Instant::now();
+        for (errno, seconds, asked_at, go_on) in [
+            (Errno::EIO, &[0, 1][..], 3, false),
+            (Errno::EIO, &[0, 1, 2], 3, true),
+            (Errno::EIO, &[0, 14], 28, true),
+            (Errno::EIO, &[0, 14], 29, false),
+            (Errno::EIO, &[0, 15], 15, false),
+            (Errno::EMFILE, &[0, 1, 2], 3, false),
+        ] {
+            let (mut errors, at) = (Errors::default(), |second: u64| began + Duration::from_secs(second));
+            seconds.iter().for_each(|second| errors.note(&errno.into(), at(*second)));
+            assert_eq!(errors.go_on(at(asked_at)), go_on, "{errno} at {seconds:?}, asked at {asked_at}");
+        }
+    }
 }

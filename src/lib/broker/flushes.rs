@@ -1,7 +1,8 @@
 //! Syncs that a topic asks for (`flush.messages`, `flush.ms`): those of different partitions run beside each other, and all who wait for one
 //! partition share a sync. Must never know when one is due.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
 
@@ -14,6 +15,26 @@ use crate::types::{Offset, WallMs};
 #[derive(Debug)]
 pub struct Flushes {
     threads: Threads,
+    running: Arc<Running>,
+}
+
+/// When each of those began that have a thread.
+#[derive(Debug, Default)]
+struct Running(Mutex<Vec<Instant>>);
+
+impl Running {
+    fn began(&self) -> MutexGuard<'_, Vec<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn during<T>(&self, work: impl FnOnce() -> T) -> T {
+        let now = Instant::now();
+        self.began().push(now);
+        let done = work();
+        let mut began = self.began();
+        began.iter().position(|at| *at == now).into_iter().for_each(|place| _ = began.swap_remove(place));
+        done
+    }
 }
 
 /// One that is under way, whether or not anybody looks.
@@ -21,14 +42,14 @@ pub struct Flushing(JoinHandle<bool>);
 
 impl Default for Flushes {
     fn default() -> Flushes {
-        Flushes { threads: Threads::new(FLUSHES_AT_ONCE_MAX) }
+        Flushes { threads: Threads::new(FLUSHES_AT_ONCE_MAX), running: Arc::default() }
     }
 }
 
 impl Flushes {
     /// Begins to bring a partition's records below `end` to the disk.
     pub fn begin(&self, partition: &Arc<Partition>, end: Offset, now: WallMs) -> Flushing {
-        let (partition, threads) = (Arc::clone(partition), self.threads.clone());
+        let (partition, threads, running) = (Arc::clone(partition), self.threads.clone(), Arc::clone(&self.running));
         Flushing(tokio::spawn(async move {
             let _turn = partition.flush_turn().await;
             // The sync before took all that was appended when it began.
@@ -36,8 +57,13 @@ impl Flushes {
                 return true;
             }
             let partition = Arc::clone(&partition);
-            threads.run(move || partition.flush_all(now)).await.unwrap_or(false)
+            threads.run(move || running.during(|| partition.flush_all(now))).await.unwrap_or(false)
         }))
+    }
+
+    /// For how long the oldest of those that are under way has had the disk.
+    pub fn longest(&self) -> Duration {
+        self.running.began().iter().min().map_or(Duration::ZERO, Instant::elapsed)
     }
 }
 

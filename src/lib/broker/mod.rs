@@ -15,6 +15,7 @@ mod features;
 mod flushes;
 mod groups;
 mod handlers;
+mod headway;
 mod metadata;
 mod monitor;
 mod notices;

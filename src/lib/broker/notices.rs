@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use tokio::sync::Notify;
 
+use super::disk::Errors;
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
 use crate::log::{FolderError, LogError};
@@ -39,6 +40,8 @@ pub(super) enum Notice {
     GaveUp { heir: BrokerId },
     #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
     Unregistered,
+    #[error("this node has applied no metadata for a long time, perhaps for a disk that hangs: the others take over while that lasts")]
+    Standstill,
     #[error("node {id} at {address} and this one do not work together: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]
     Refused { id: BrokerId, address: String, why: Refused },
     #[error("the node is not ready: it waits for a majority of the voters, and for their controller to take it in{0}")]
@@ -139,6 +142,8 @@ struct State {
     /// The denials that were told lately, each with its user, and when the first of them was.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,
     unsaid: Vec<String>,
+    /// All failures of files come by here, also those that are not told again.
+    disk_errors: Errors,
 }
 
 impl Notices {
@@ -160,18 +165,29 @@ impl Notices {
 
     /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
     pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &io::Error) {
+        self.state().disk_errors.note(why, Instant::now());
         self.add_as(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
     }
 
     /// The same of work for which nobody waits.
     pub(super) fn file_failed(&self, what: FileWork, why: &LogError) {
-        let cause = if let LogError::Io { source, .. } = why { cause_of(source) } else { String::new() };
+        let source = if let LogError::Io { source, .. } = why { Some(source) } else { None };
+        // No client is the worse for a file that stays.
+        if let (Some(source), FileWork::Follow | FileWork::Send) = (source, what) {
+            self.state().disk_errors.note(source, Instant::now());
+        }
+        let cause = source.map(cause_of).unwrap_or_default();
         self.add_as(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
     }
 
     /// Records that were found for an answer could not be put into it.
     pub(super) fn unsent(&self, records: &FileSlice, source: io::Error) {
         self.file_failed(FileWork::Send, &LogError::Io { path: records.file.path().unwrap_or_default(), source });
+    }
+
+    /// Whether the disk has given errors for some time, and lately.
+    pub(super) fn has_disk_errors(&self) -> bool {
+        self.state().disk_errors.go_on(Instant::now())
     }
 
     /// Told of the first partition alone: the node has to start again in any case.

@@ -22,6 +22,7 @@ use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
 use super::groups::OFFSETS_TOPIC;
+use super::headway::Headway;
 use super::notices::{FileWork, Notice, Notices, Work};
 use super::partition::Partition;
 use super::replication::Replication;
@@ -101,6 +102,7 @@ pub struct Partitions {
     rolled: Arc<Notify>,
     notes: Notes,
     notices: Arc<Notices>,
+    headway: Arc<Headway>,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
 }
@@ -166,6 +168,7 @@ impl Partitions {
             me,
             notes: Notes::new(Arc::clone(&folder)),
             notices: Arc::default(),
+            headway: Arc::default(),
             folder,
             table: RwLock::default(),
             replication: Replication::default(),
@@ -186,6 +189,11 @@ impl Partitions {
     /// What an operator is to be told of them.
     pub fn notices(&self) -> &Notices {
         &self.notices
+    }
+
+    /// How whoever makes them follow the metadata gets on: each partition is a step.
+    pub(super) fn headway(&self) -> &Arc<Headway> {
+        &self.headway
     }
 
     /// What leaders here propose, whom this node follows, and who waits here to copy.
@@ -282,6 +290,7 @@ impl Partitions {
         for Changed { topic, indexes, config } in &changed {
             let Some(entry) = table.by_id.get(&topic.id) else { continue };
             for (i, partition) in entry.partitions.iter().enumerate().filter_map(|(i, partition)| Some((i, partition.as_ref()?))) {
+                self.headway.step();
                 if let Some(config) = config {
                     partition.configure(tick, config);
                 }
@@ -300,6 +309,7 @@ impl Partitions {
         // One that cannot be renamed is a stray to the next start; the others go.
         gone.iter().for_each(|partition| self.notes.deleted(&partition.tp().topic));
         let taken = gone.iter().filter_map(|partition| {
+            self.headway.step();
             let log = partition.take_log();
             // It still names this node as its leader: a coordinator knows by the missing log that it is over.
             self.moved(partition.tp().topic.as_str()).into_iter().for_each(Notify::notify_one);
@@ -475,6 +485,7 @@ impl Partitions {
         clock: &dyn Clock,
         noted: &Noted,
     ) -> Result<Arc<Partition>, PartitionsError> {
+        self.headway.step();
         let index = PartitionIndex::new(index).expect("counted from 0");
         let tp = TopicPartition { topic: topic.name.clone(), partition: index };
         self.folder.check_in_place()?;

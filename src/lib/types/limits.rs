@@ -1,5 +1,7 @@
 //! Every queue, loop and buffer has its maximum here.
 
+use std::time::Duration;
+
 /// The longest topic name, in bytes (Kafka's `Topic.MAX_NAME_LENGTH`).
 pub const TOPIC_NAME_LEN_MAX: usize = 249;
 /// The longest text that every version of a message can hold, in bytes.
@@ -69,7 +71,7 @@ pub const PRODUCER_CHARGE_STEP_MAX: usize = 16 << 10;
 /// Buffers of finished batches that a producer keeps for others.
 pub const PRODUCER_BUFFERS_KEPT: usize = 16;
 /// How long a request waits for a group coordinator that is still reading its partition, before it is told to come again.
-pub const COORDINATOR_LOAD_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+pub const COORDINATOR_LOAD_WAIT: Duration = Duration::from_secs(1);
 /// The most that one message of the metadata quorum carries in entries, in bytes, but for one entry that is larger itself.
 pub const RAFT_MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// Messages with entries that are under way to one node of the quorum.
@@ -126,4 +128,11 @@ pub const DENIALS_TOLD_MAX: usize = 100;
 /// Those of one user among them.
 pub const DENIALS_TOLD_OF_USER_MAX: usize = 10;
 /// After this long a denial is told again.
-pub const DENIALS_TOLD_PERIOD: std::time::Duration = std::time::Duration::from_secs(60);
+pub const DENIALS_TOLD_PERIOD: Duration = Duration::from_secs(60);
+
+/// No standstill of the disk that is shorter makes a node give anything up, whatever its settings: a busy one takes seconds for a sync.
+pub const STANDSTILL_MIN: Duration = Duration::from_secs(3);
+/// A disk's errors have to go on for so long before others lead in the node's place; one that passes is made up for by asking again.
+pub const DISK_ERRORS_FOR: Duration = Duration::from_secs(2);
+/// After so long without another one they are over.
+pub const DISK_ERRORS_OVER_AFTER: Duration = Duration::from_secs(15);

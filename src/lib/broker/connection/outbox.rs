@@ -6,13 +6,12 @@ use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
 
 use bytes::Bytes;
-use nix::libc::{EIO, ESTALE};
 use nix::sys::socket::{MsgFlags, send, sendmsg, setsockopt, sockopt};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use crate::os::{FileSlice, PAGE_BYTES, sendfile};
+use crate::os::{FileSlice, PAGE_BYTES, is_of_disk, sendfile};
 use crate::wire::api::ApiKey;
 use crate::wire::codec::{Wire, Writer};
 use crate::wire::header::write_response_header;
@@ -164,7 +163,7 @@ impl Outbox {
 
     /// The region to blame where sending has failed with an error that no socket gives.
     pub fn unreadable(&self, error: &io::Error) -> Option<&FileSlice> {
-        let is_of_file = error.kind() == io::ErrorKind::UnexpectedEof || matches!(error.raw_os_error(), Some(EIO | ESTALE));
+        let is_of_file = error.kind() == io::ErrorKind::UnexpectedEof || is_of_disk(error);
         self.answers.slices.front().filter(|_| is_of_file)
     }
 

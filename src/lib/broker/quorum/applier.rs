@@ -109,6 +109,7 @@ impl Applier {
                 if matches!(ask, Ask::Stop) {
                     return Ok(());
                 }
+                self.node.partitions.headway().step();
                 self.take(ask)?;
             }
             self.show();
@@ -116,6 +117,7 @@ impl Applier {
     }
 
     fn next(&self, queue: &Receiver<Ask>) -> Result<Ask, RecvTimeoutError> {
+        self.node.partitions.headway().rest();
         if self.is_behind { queue.recv_timeout(TRIED_AGAIN_AFTER) } else { Ok(queue.recv()?) }
     }
 

@@ -15,6 +15,7 @@ use crate::raft::{Change, ChangeError, Message, NotLeader, Output, Proposed, Quo
 use crate::types::{BrokerId, limits};
 use crate::wire::api::k30000_raft::RaftRequest;
 
+use super::super::headway::Headway;
 use super::super::peers::{Peers, Reach};
 use super::applier;
 use super::roles::{Role, Roles};
@@ -126,6 +127,10 @@ pub struct Driver {
     pub me: BrokerId,
     /// How long the log may grow before a snapshot takes its place (`metadata.log.max.record.bytes.between.snapshots`).
     pub snapshot_bytes: u64,
+    /// How the applier gets on.
+    pub headway: Arc<Headway>,
+    /// For how long it may stand still while this node leads. Less than a session, after which the others would take themselves for cut off.
+    pub standstill_max: Duration,
 }
 
 /// What the thread remembers between asks.
@@ -138,13 +143,15 @@ struct Memory {
     other: Option<BrokerId>,
     /// For how many ticks it was not heard. Time in which this process stood still is not in it: that silence was its own.
     silent_ticks: u32,
+    /// The step at which the applier was seen last, and for how many ticks.
+    step: Option<(u64, u32)>,
 }
 
 impl Driver {
     /// Works until it is told to stop, or until the disk fails: then nothing is said or voted any more.
     pub fn run(mut self) -> Result<(), RaftError> {
         let next_tick = Instant::now() + TICK;
-        let mut memory = Memory { dead: BTreeSet::new(), snapshot_asked: false, next_tick, other: None, silent_ticks: 0 };
+        let mut memory = Memory { dead: BTreeSet::new(), snapshot_asked: false, next_tick, other: None, silent_ticks: 0, step: None };
         let mut out = Vec::new();
         loop {
             self.quorum.drain(&mut out)?;
@@ -167,9 +174,26 @@ impl Driver {
             if memory.next_tick <= Instant::now() {
                 self.quorum.tick();
                 memory.silent_ticks = memory.silent_ticks.saturating_add(1);
+                self.watch_applier(&mut memory);
                 // A process that was paused has not lived through that time: it is told of one tick, and hears the others first.
                 memory.next_tick = Instant::now() + TICK;
             }
+        }
+    }
+
+    /// A controller answers nobody while its applier stands still, and as long as this thread leads, no other is elected.
+    fn watch_applier(&mut self, memory: &mut Memory) {
+        let ticks_at = |step| memory.step.filter(|(before, _)| *before == step).map_or(0, |(_, ticks)| ticks + 1);
+        memory.step = self.headway.current().map(|step| (step, ticks_at(step)));
+        if memory.step.take_if(|(_, ticks)| self.standstill_max <= TICK * *ticks).is_some() {
+            self.hand_over();
+        }
+    }
+
+    /// Does nothing where this node does not lead, or nobody else could.
+    fn hand_over(&mut self) {
+        if let Some(heir) = self.quorum.best_heir() {
+            let _ = self.quorum.transfer_to(heir);
         }
     }
 
@@ -208,11 +232,7 @@ impl Driver {
                 self.quorum.compact(index, state)?;
             }
             Ask::Change(change, reply) => drop(reply.send(self.quorum.change_members(change))),
-            Ask::HandOver => {
-                if let Some(heir) = self.quorum.best_heir() {
-                    let _ = self.quorum.transfer_to(heir);
-                }
-            }
+            Ask::HandOver => self.hand_over(),
             Ask::Status(reply) => drop(reply.send(self.quorum.status())),
             Ask::Stop => (),
         }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
+use crate::types::limits::STANDSTILL_MIN;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
 use super::super::disk::DiskState;
@@ -190,7 +191,8 @@ async fn report(node: &Arc<Node>, life: BrokerLife, intent: Intent) -> Result<Be
 fn intent(node: &Node) -> Intent {
     let image = node.image();
     let left = image.broker(node.id()).is_some_and(|broker| broker.in_controlled_shutdown);
-    let is_unfit = node.disk.look(&node.folder) != DiskState::Good;
+    let falters = node.partitions.notices().has_disk_errors() || standstill_max(node) <= node.flushes.longest();
+    let is_unfit = node.disk.look(&node.folder, falters) != DiskState::Good;
     let others = || image.brokers().any(|broker| broker.id != node.id() && broker.is_active());
     match (is_unfit, left) {
         // Once it has begun to stop there is no way back.
@@ -199,6 +201,26 @@ fn intent(node: &Node) -> Intent {
         (true, false) if others() => Intent::Leave,
         (false, true) => Intent::Return,
         (_, false) => Intent::Serve,
+    }
+}
+
+/// For how long the disk may hang before others take over: as long as a leader waits for a follower.
+fn standstill_max(node: &Node) -> Duration {
+    Duration::from_millis(node.settings().replica_lag_ms_max).max(STANDSTILL_MIN)
+}
+
+/// Where this node's metadata stand while the controller's are known to be further, and since when.
+#[derive(Default)]
+struct Lag(Option<((u64, Option<u64>), Instant)>);
+
+impl Lag {
+    /// Looks again, and gives for how long they have not moved.
+    fn standstill(&mut self, node: &Node) -> Duration {
+        let (applied, now) = (node.metadata.applied(), Instant::now());
+        let place = (applied, node.partitions.headway().current());
+        let since = self.0.filter(|(before, _)| *before == place).map_or(now, |(_, since)| since);
+        self.0 = node.quorum.answered().is_some_and(|(_, index)| applied < index).then_some((place, since));
+        self.0.map_or(Duration::ZERO, |(_, since)| now - since)
     }
 }
 
@@ -215,8 +237,14 @@ pub async fn beats(node: Arc<Node>) {
 }
 
 async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silence: &AtomicU32) {
-    let mut seen = node.metadata.watch();
+    let (mut seen, mut lag) = (node.metadata.watch(), Lag::default());
     while let Some(life) = node.quorum.life() {
+        // It would be given partitions of which it knows nothing, and keep those that are others' by now. Silent, it is as one that is cut off.
+        if standstill_max(node) <= lag.standstill(node) {
+            node.partitions.notices().add(&Notice::Standstill);
+            tokio::time::sleep(AGAIN).await;
+            continue;
+        }
         if node.image().departed().contains(&node.id()) {
             node.partitions.notices().add(&Notice::Unregistered);
         }
@@ -264,7 +292,7 @@ impl Node {
     /// Whether this node knows all that was decided until a session and a heartbeat ago. One that was cut off or stood still must not delete by the
     /// settings that it has: when it leads, all replicas follow it to its start. That others are dead says nothing: they may be back unseen.
     pub fn is_up_to_date(&self) -> bool {
-        let answered = *self.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let answered = self.quorum.answered();
         let has_heard = answered.is_some_and(|(recent_until, index)| Instant::now() <= recent_until && index <= self.metadata.applied());
         has_heard || !may_be_outvoted(self, |_| true)
     }

@@ -28,6 +28,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -145,6 +146,10 @@ impl QuorumHandle {
         *self.life.lock().unwrap_or_else(PoisonError::into_inner) = Some(life);
     }
 
+    fn answered(&self) -> Option<(Instant, u64)> {
+        *self.answered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     pub fn is_cut_off(&self) -> bool {
         *self.cut_off.borrow()
@@ -194,6 +199,8 @@ pub fn start(node: &Arc<Node>, parts: Parts) -> io::Result<mpsc::Receiver<contro
         roles: node.quorum.roles.clone(),
         me: node.id(),
         snapshot_bytes: node.settings().metadata_snapshot_bytes,
+        headway: Arc::clone(node.partitions.headway()),
+        standstill_max: Duration::from_millis(node.settings().broker_session_ms / 2).max(limits::STANDSTILL_MIN),
     };
     let failing = node.clone();
     let driving = thread("klog-quorum", move || {
