@@ -58,6 +58,13 @@ impl Data {
         command.args(words.split(' ')).arg(self.path("")).timeout(LONG / 4).output().unwrap()
     }
 
+    /// Where the batch of topic `t` that begins at this offset lies in its segment.
+    fn position_of(&self, offset: i64) -> u64 {
+        let batches = String::from_utf8(self.run("log dump --json").stdout).unwrap();
+        let mut batches = batches.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        batches.find(|batch| batch["topic"] == "t" && batch["first"] == offset).unwrap()["position"].as_u64().unwrap()
+    }
+
     #[track_caller]
     fn fails(&self, words: &str, said: &str) {
         let output = self.run(words);
@@ -455,13 +462,38 @@ fn verify_finds_indexes_that_leave_something_out() {
 fn a_damaged_marker_takes_only_what_was_aborted_along() {
     for offset in [1, 3] {
         let data = with_transactions();
-        let batches = String::from_utf8(data.run("log dump --json").stdout).unwrap();
-        let mut batches = batches.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-        let marker = batches.find(|batch| batch["topic"] == "t" && batch["first"] == offset).unwrap();
-        write_at(&data.file(0, "log"), marker["position"].as_u64().unwrap() + 30, b"???");
+        write_at(&data.file(0, "log"), data.position_of(offset) + 30, b"???");
         data.repair();
         keys_are(&data.start(&[]), "0", "ac");
     }
+}
+
+#[test]
+fn a_repair_that_ended_before_it_forgot_a_lost_marker_hides_nothing_that_was_committed() {
+    let data = with_transactions();
+    let listed = fs::read(data.file(0, "txnindex")).unwrap();
+    write_at(&data.file(0, "log"), data.position_of(3) + 30, b"???");
+    data.repair();
+    fs::write(data.file(0, "txnindex"), listed).unwrap();
+    data.fails("log verify", "klog log repair");
+    data.repair();
+    keys_are(&data.start(&[]), "0", "ac");
+}
+
+/// The index of the segment that was to replace both has taken the place of the first one's.
+#[test]
+fn a_compaction_that_was_interrupted_is_no_damage() {
+    let data = with_transactions();
+    let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(2)).unwrap());
+    fs::write(data.file(0, "log"), &log[..at]).and_then(|()| fs::write(data.file(2, "log"), &log[at..])).unwrap();
+    fs::copy(data.file(0, "txnindex"), data.file(2, "txnindex")).unwrap();
+    ["index", "timeindex"].iter().for_each(|ending| fs::remove_file(data.file(0, ending)).unwrap());
+    data.start(&[]).stop();
+    let verified = data.run("log verify");
+    assert!(verified.status.success(), "{verified:?}");
+    fs::remove_file(data.file(2, "txnindex")).unwrap();
+    let verified = data.run("log verify");
+    assert!(format!("{verified:?}").contains("was aborted at offset 3"), "{verified:?}");
 }
 
 /// Else the start would name a repair that finds nothing to do.

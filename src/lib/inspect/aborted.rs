@@ -78,14 +78,15 @@ impl Transactions {
         }
     }
 
-    /// After the last batch of a segment: the first thing that is wrong with what its index lists.
-    pub fn check(&mut self, listed: &[Aborted]) -> Option<String> {
+    /// After the last batch of a segment: the first thing that is wrong with what its index lists, which may have to be whole.
+    pub fn check(&mut self, listed: &[Aborted], must_be_whole: bool) -> Option<String> {
         let (aborted, markers) = (std::mem::take(&mut self.aborted), std::mem::take(&mut self.markers));
         if let Some(stray) = listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker))) {
             return Some(format!("no transaction of producer {} was aborted at offset {}", stray.producer_id, stray.marker));
         }
         let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect();
-        let missing = aborted.iter().find(|aborted| firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
+        let missing =
+            aborted.iter().find(|aborted| must_be_whole && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
         Some(format!("it lacks the transaction with offset {} that was aborted at {}", missing.first, missing.marker))
     }
 }

@@ -53,13 +53,26 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
         let places = verify_segment(segment, next, &mut transactions, &mut verified)?;
         verify_index(segment, &places, &mut verified)?;
         verify_time_index(segment, next, &places, &mut verified)?;
-        // Without the index of offsets all of them are made again.
-        if let Some(what) = transactions.check(&Aborted::listed(segment)?).filter(|_| segment.path.with_extension("index").exists()) {
+        // Without the index of offsets, what is missing is found again.
+        let is_kept = segment.path.with_extension("index").exists();
+        if let Some(what) = transactions.check(&own_aborted(partition, segment)?, is_kept) {
             verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
         }
     }
     verify_epochs(&partition.folder.join("leader-epoch-checkpoint"), &mut verified)?;
     Ok(verified)
+}
+
+/// What a segment lists as aborted, but for what the later one that has the marker lists too: an interrupted compaction leaves that in both.
+fn own_aborted(partition: &Partition, segment: &Segment) -> io::Result<Vec<Aborted>> {
+    let mut own = Vec::new();
+    for aborted in Aborted::listed(segment)? {
+        let later = partition.segments.iter().rfind(|other| other.base <= aborted.marker).filter(|other| segment.base < other.base);
+        if !later.map(Aborted::listed).transpose()?.is_some_and(|listed| listed.contains(&aborted)) {
+            own.push(aborted);
+        }
+    }
+    Ok(own)
 }
 
 fn verify_segment(
