@@ -118,7 +118,8 @@ impl Profiles {
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {
         let folder = path.parent().unwrap_or(Path::new("."));
-        let fresh = folder.join(format!(".config.yaml.{}", std::process::id()));
+        // Only one verb writes at a time, so it takes the place of what one left that was killed.
+        let fresh = folder.join(".config.yaml.new");
         // There may be passwords in it.
         let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
