@@ -288,21 +288,6 @@ fn a_block_of_producer_ids_that_the_metadata_have_lost_is_not_given_again() {
     assert_eq!(end(&node, "t"), 2);
 }
 
-#[test]
-fn a_snapshot_stands_in_for_a_metadata_log_that_is_lost() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
-    let mut node = Node::open(&data, &["--set", "metadata.log.max.record.bytes.between.snapshots=1"]);
-    fill(&node, "first", 3);
-    let has_topic = || fs::read(data.join("klog-quorum/raft.snapshot")).is_ok_and(|all| all.windows(5).any(|bytes| bytes == b"first"));
-    until("a snapshot", LONG, || has_topic().then_some(()));
-    node.stop();
-    for name in ["klog-quorum/raft.log", "klog-applied", "klog-broker-epoch"] {
-        fs::remove_file(data.join(name)).unwrap();
-    }
-    assert_eq!(end(&Node::open(&data, &[]), "first"), 3);
-}
-
 /// The same for a folder that Apache Kafka wrote, which has no metadata of klog's.
 #[test]
 fn a_folder_of_apache_kafka_stays_as_it_is() {

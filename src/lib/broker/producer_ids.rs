@@ -11,6 +11,9 @@ use super::node::Node;
 use super::partitions::Table;
 use super::quorum::ControlError;
 
+/// No more blocks are passed over. Each costs an entry of the metadata log, and a client may write under any id.
+const PASSED_BLOCKS_MAX: i64 = 100;
+
 /// The ids that are left. After a restart a new block begins: ids are never given out twice, some never at all.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
@@ -23,9 +26,10 @@ impl ProducerIds {
     /// Passes over the blocks from `next` on of which the logs have seen an id. Metadata that have lost their end would give those out again, and
     /// a new producer's first batches would be acknowledged as repeats, and not stored.
     pub(super) fn avoid_known(&self, table: &Table, next: ProducerId) {
+        let near = next.get()..next.get().saturating_add(PASSED_BLOCKS_MAX * limits::PRODUCER_IDS_PER_BLOCK);
         let mut ahead = BTreeSet::new();
         for partition in table.partitions() {
-            partition.with_log(|log| ahead.extend(log.producers().map(|known| known.id).filter(|id| next.get() <= *id)));
+            partition.with_log(|log| ahead.extend(log.producers().map(|known| known.id).filter(|id| near.contains(id))));
         }
         let _ = self.ahead.set(ahead);
     }

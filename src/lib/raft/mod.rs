@@ -19,7 +19,8 @@ use crate::wire::codec::DecodeError;
 
 pub use message::Message;
 pub use quorum::Quorum;
-pub use wal::{LOG as LOG_FILE, SNAPSHOT as SNAPSHOT_FILE};
+pub use wal::LOG as LOG_FILE;
+use wal::SNAPSHOT as SNAPSHOT_FILE;
 
 /// How one node takes part.
 #[derive(Clone, Debug)]
@@ -154,6 +155,9 @@ pub enum RaftError {
     /// The log begins behind what the snapshot holds. The state would lack all that lies between, and a leader would hand that on.
     #[error("{SNAPSHOT_FILE} is missing, or older than {LOG_FILE}")]
     NoSnapshot,
+    /// There is only a snapshot, and the node would not wait to be told what came after it. Others may have become voters since.
+    #[error("{LOG_FILE} is missing or has nothing whole, and {SNAPSHOT_FILE} lacks what came after it")]
+    NoLog,
     /// An earlier write failed, so nobody knows what is on the disk.
     #[error("an earlier write of the metadata quorum failed")]
     Poisoned,

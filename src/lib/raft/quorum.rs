@@ -78,6 +78,10 @@ impl<D: Disk> Quorum<D> {
             return Err(RaftError::BadConfig { what: "the election timeout must be longer than the time between heartbeats" });
         }
         let (wal, kept) = Wal::open(disk, fresh(&config))?;
+        // A node that joins may have died between its first snapshot and its log.
+        if wal.is_empty() && kept.snapshot.is_some() && (!kept.newcomer || kept.members.get_voters() == [raft_id_of(config.me)]) {
+            return Err(RaftError::NoLog);
+        }
         let applied = kept.snapshot.as_ref().map_or(kept.base.index, |snapshot| snapshot.get_metadata().index);
         let election_ticks = usize::try_from(config.election_ticks).expect("a usize has at least 32 bits");
         let settings = raft::Config {

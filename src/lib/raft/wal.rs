@@ -190,6 +190,11 @@ impl<D: Disk> Wal<D> {
         Ok(())
     }
 
+    /// Whether the log file has no frame.
+    pub fn is_empty(&self) -> bool {
+        self.bytes_len == 0
+    }
+
     /// Fails for good after the first write that failed.
     pub fn check(&self) -> Result<(), RaftError> {
         if self.poisoned { Err(RaftError::Poisoned) } else { Ok(()) }

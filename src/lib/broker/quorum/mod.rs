@@ -35,7 +35,7 @@ use tokio::time::Instant;
 
 use crate::controller::BrokerLife;
 use crate::os::FolderDisk;
-use crate::raft::{LOG_FILE, Quorum, QuorumConfig, RaftError, SNAPSHOT_FILE, Status};
+use crate::raft::{LOG_FILE, Quorum, QuorumConfig, RaftError, Status};
 use crate::types::{BrokerEpoch, BrokerId, Uuid, limits};
 
 use super::node::Node;
@@ -55,9 +55,9 @@ const HEARTBEATS_PER_TIMEOUT: u32 = 5;
 /// Half a second, however long the timeout is: a node that starts waits for a heartbeat to learn who leads.
 const HEARTBEAT_TICKS_MAX: u32 = 25;
 
-/// Whether the data folder holds this node's part of the metadata log, or a snapshot of it.
+/// Whether the data folder holds this node's part of the metadata log.
 pub fn has_log(data: &Path) -> bool {
-    [LOG_FILE, SNAPSHOT_FILE].iter().any(|name| std::fs::metadata(data.join(FOLDER).join(name)).is_ok_and(|file| 0 < file.len()))
+    std::fs::metadata(data.join(FOLDER).join(LOG_FILE)).is_ok_and(|log| 0 < log.len())
 }
 
 /// The ways into this node's part of the quorum.
@@ -107,7 +107,7 @@ impl QuorumHandle {
             seed: u64::from_le_bytes(seed),
         };
         let quorum = Quorum::open(disk, quorum).map_err(|error| match error {
-            RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot => {
+            RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog => {
                 StartError::DamagedQuorum { folder: data.join(FOLDER), error, has_others: config.has_other_voters() }
             }
             other => other.into(),

@@ -104,6 +104,19 @@ fn a_log_that_begins_behind_its_snapshot_is_refused() {
     assert!(matches!(entries(&world), Err(RaftError::NoSnapshot)));
 }
 
+/// It would elect itself, whoever has become a voter since.
+#[test]
+fn a_sole_voter_by_its_snapshot_does_not_begin_without_its_log() {
+    let mut world = three();
+    world.compact(1);
+    let disk = &world.nodes[&1].disk;
+    disk.0.borrow_mut().seen.remove(LOG);
+    for (me, voters, is_refused) in [(1, vec![1], true), (1, vec![1, 2, 3], true), (2, vec![1], false)] {
+        let opened = Quorum::open(disk.clone(), QuorumConfig { me: id(me), voters: voters.iter().copied().map(id).collect(), ..config() });
+        assert_eq!(matches!(opened, Err(RaftError::NoLog)), is_refused, "node {me} of {voters:?}");
+    }
+}
+
 #[test]
 fn a_failed_sync_is_the_end() {
     for faults in [Faults { sync_fails: true, ..Faults::default() }, Faults { append_fails: true, ..Faults::default() }] {
