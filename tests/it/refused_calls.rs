@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Instant;
 
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::error::ErrorCode;
@@ -186,4 +187,28 @@ fn a_leader_whose_sync_hangs_has_others_lead() {
     trio.comes_to(a, "t", "the others go on", isr_is(&[a, b]));
     system.allow(&call);
     waiting.join().unwrap();
+}
+
+/// Topic `other` needs two nodes, and none of its files fails.
+#[test]
+fn errors_take_no_node_out_where_that_helps_nobody_and_never_a_second_one() {
+    let system = System::new();
+    let trio = system.start_trio(20_000);
+    let [a, b, c] = controller_last(&trio);
+    for (name, replicas) in [("alone", &[c][..]), ("of-a", &[a, b, c]), ("of-b", &[b, a, c]), ("other", &[c, a, b])] {
+        trio.create(name, replicas, &[]);
+    }
+    [a, b, c].iter().for_each(|id| system.refuse(&format!("pwritev.{}", trio.of(*id, "pid")), Errno::EIO));
+    let has_faltered = |id: i32| trio.place.cluster(&format!("logs {id}")).stdout.contains("gives errors, or hangs");
+    let refusal_by = |id, name| {
+        assert_eq!(trio.produce(c, "alone", 1, b"x"), ErrorCode::KafkaStorageError);
+        trio.produce(id, name, 1, b"x")
+    };
+    until("the first leaves", LONG, || (refusal_by(a, "of-a") == ErrorCode::NotLeaderOrFollower).then_some(()));
+    until("the second falters", LONG, || (refusal_by(b, "of-b") != ErrorCode::None && has_faltered(b)).then_some(()));
+    // Five reports and more, with which it could leave.
+    let began = Instant::now();
+    until("a second has passed", LONG, || (refusal_by(b, "of-b") != ErrorCode::None && 1 <= began.elapsed().as_secs()).then_some(()));
+    assert!(!has_faltered(c));
+    assert!(2 <= trio.comes_to(c, "other", "it is there", |_| true).isr_nodes.len());
 }

@@ -302,7 +302,7 @@ impl Connection {
                 Ok(Sent::Full) => self.presence.wait_for(self.line.socket(), self.line.socket().writable()).await??,
                 Ok(Sent::OnDisk(region)) => outbox::load(region).await,
                 Err(error) => {
-                    if let Some(records) = self.outbox.unreadable(&error) {
+                    if let Some(records) = self.outbox.region() {
                         self.cx.node.partitions.notices().unsent(records, error);
                     }
                     return Err(End::Broken);

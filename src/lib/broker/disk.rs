@@ -1,6 +1,7 @@
 //! Whether the disk under the data folder takes what the node has to write, and who wants to know when that changes.
 //! Owns when a disk counts as full; must never know what the node does then.
 
+use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 use std::time::Instant;
@@ -9,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::log::DataFolder;
 use crate::os::{DiskSpace, disk_space, is_of_disk, is_unwritable};
-use crate::types::limits;
+use crate::types::{TopicPartition, limits};
 
 /// How the disk does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,25 +27,40 @@ pub enum DiskState {
     Faltering,
 }
 
-/// The first and the last of errors of the disk itself that came one soon after the other.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Errors(Option<(Instant, Instant)>);
+/// The errors that the disk itself has given lately, by partition.
+#[derive(Debug, Default)]
+pub(super) struct Errors(HashMap<TopicPartition, Streak>);
+
+/// Errors that came one soon after the other.
+#[derive(Clone, Copy, Debug)]
+struct Streak {
+    first: Instant,
+    last: Instant,
+}
+
+impl Streak {
+    fn is_long(self) -> bool {
+        self.first + limits::DISK_ERRORS_FOR <= self.last
+    }
+
+    fn is_over(self, now: Instant) -> bool {
+        self.last + if self.is_long() { limits::DISK_ERRORS_OVER_AFTER } else { limits::DISK_ERRORS_APART_MAX } <= now
+    }
+}
 
 impl Errors {
     /// Counts an error, if it is the disk's own. What is lacking, or is forbidden, may be so on all nodes alike.
-    pub fn note(&mut self, error: &io::Error, now: Instant) {
+    pub fn note(&mut self, tp: &TopicPartition, error: &io::Error, now: Instant) {
         if is_of_disk(error) {
-            self.0 = Some((self.recent(now).map_or(now, |(first, _)| first), now));
+            let first = self.0.get(tp).filter(|streak| !streak.is_over(now)).map_or(now, |streak| streak.first);
+            self.0.insert(tp.clone(), Streak { first, last: now });
         }
     }
 
-    /// Whether they have gone on for some time, and are not over.
-    pub fn go_on(self, now: Instant) -> bool {
-        self.recent(now).is_some_and(|(first, last)| first + limits::DISK_ERRORS_FOR <= last)
-    }
-
-    fn recent(self, now: Instant) -> Option<(Instant, Instant)> {
-        self.0.filter(|(_, last)| now < *last + limits::DISK_ERRORS_OVER_AFTER)
+    /// The partitions for which they have gone on for some time, and are not over.
+    pub fn going_on(&mut self, now: Instant) -> Vec<TopicPartition> {
+        self.0.retain(|_, streak| !streak.is_over(now));
+        self.0.iter().filter(|(_, streak)| streak.is_long()).map(|(tp, _)| tp.clone()).collect()
     }
 }
 
@@ -117,18 +133,18 @@ mod tests {
 
     #[test]
     fn only_errors_of_the_disk_that_go_on_count() {
-        let began = Instant::now();
+        let (began, tp) = (Instant::now(), crate::log::partition_of(Path::new("t-0")).expect("a name"));
         for (errno, seconds, asked_at, go_on) in [
-            (Errno::EIO, &[0, 1][..], 3, false),
-            (Errno::EIO, &[0, 1, 2], 3, true),
-            (Errno::EIO, &[0, 14], 28, true),
-            (Errno::EIO, &[0, 14], 29, false),
-            (Errno::EIO, &[0, 15], 15, false),
-            (Errno::EMFILE, &[0, 1, 2], 3, false),
+            (Errno::EIO, &[0, 1, 2][..], 3, false),
+            (Errno::EIO, &[0, 2, 4], 18, true),
+            (Errno::EIO, &[0, 2, 4], 19, false),
+            (Errno::EIO, &[0, 2, 4, 18], 19, true),
+            (Errno::EIO, &[0, 3, 6, 9], 9, false),
+            (Errno::EMFILE, &[0, 2, 4], 4, false),
         ] {
             let (mut errors, at) = (Errors::default(), |second: u64| began + Duration::from_secs(second));
-            seconds.iter().for_each(|second| errors.note(&errno.into(), at(*second)));
-            assert_eq!(errors.go_on(at(asked_at)), go_on, "{errno} at {seconds:?}, asked at {asked_at}");
+            seconds.iter().for_each(|second| errors.note(&tp, &errno.into(), at(*second)));
+            assert_eq!(errors.going_on(at(asked_at)).contains(&tp), go_on, "{errno} at {seconds:?}, asked at {asked_at}");
         }
     }
 }

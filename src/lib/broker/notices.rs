@@ -12,8 +12,8 @@ use tokio::sync::Notify;
 use super::disk::Errors;
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
-use crate::log::{FolderError, LogError};
-use crate::os::FileSlice;
+use crate::log::{FolderError, LogError, partition_of};
+use crate::os::{FileSlice, is_of_disk};
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
@@ -142,7 +142,6 @@ struct State {
     /// The denials that were told lately, each with its user, and when the first of them was.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,
     unsaid: Vec<String>,
-    /// All failures of files come by here, also those that are not told again.
     disk_errors: Errors,
 }
 
@@ -165,29 +164,34 @@ impl Notices {
 
     /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
     pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &io::Error) {
-        self.state().disk_errors.note(why, Instant::now());
+        self.count(tp, why);
         self.add_as(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
     }
 
     /// The same of work for which nobody waits.
     pub(super) fn file_failed(&self, what: FileWork, why: &LogError) {
-        let source = if let LogError::Io { source, .. } = why { Some(source) } else { None };
-        // No client is the worse for a file that stays.
-        if let (Some(source), FileWork::Follow | FileWork::Send) = (source, what) {
-            self.state().disk_errors.note(source, Instant::now());
-        }
-        let cause = source.map(cause_of).unwrap_or_default();
+        let cause = if let LogError::Io { source, .. } = why { cause_of(source) } else { String::new() };
         self.add_as(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
     }
 
-    /// Records that were found for an answer could not be put into it.
+    /// Records that were found for an answer could not be put into it. Only the disk's own errors are told: the connection may have broken, or the
+    /// log may have been cut meanwhile.
     pub(super) fn unsent(&self, records: &FileSlice, source: io::Error) {
-        self.file_failed(FileWork::Send, &LogError::Io { path: records.file.path().unwrap_or_default(), source });
+        if is_of_disk(&source) {
+            let path = records.file.path().unwrap_or_default();
+            path.parent().and_then(partition_of).iter().for_each(|tp| self.count(tp, &source));
+            self.file_failed(FileWork::Send, &LogError::Io { path, source });
+        }
     }
 
-    /// Whether the disk has given errors for some time, and lately.
-    pub(super) fn has_disk_errors(&self) -> bool {
-        self.state().disk_errors.go_on(Instant::now())
+    /// Counts a failure that a partition's clients feel, whether or not it is told.
+    pub(super) fn count(&self, tp: &TopicPartition, why: &io::Error) {
+        self.state().disk_errors.note(tp, why, Instant::now());
+    }
+
+    /// The partitions for which the disk has given errors for some time, and lately.
+    pub(super) fn erring(&self) -> Vec<TopicPartition> {
+        self.state().disk_errors.going_on(Instant::now())
     }
 
     /// Told of the first partition alone: the node has to start again in any case.

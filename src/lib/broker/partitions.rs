@@ -503,7 +503,11 @@ impl Partitions {
             irreplaceable_to,
             committed: noted.committed(&tp),
         };
-        let mut log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall())?;
+        let log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall());
+        if let Err(LogError::Io { source, .. }) = &log {
+            self.notices.count(&tp, source);
+        }
+        let mut log = log?;
         log.set_cleaned_to(at(&noted.cleaned));
         let lag_ms_max = seen.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
         let rules = ReplicaRules { min_in_sync: config.topic.min_insync_replicas, lag_ms_max };

@@ -201,13 +201,7 @@ impl DataFolder {
         for entry in fs::read_dir(&self.path).map_err(io_at(&self.path))? {
             let entry = entry.map_err(io_at(&self.path))?;
             let folder = entry.path();
-            let name = entry.file_name();
-            let Some(name) = name.to_str().filter(|_| folder.is_dir()) else { continue };
-            let Some((topic, partition)) = name.rsplit_once('-') else { continue };
-            let (Ok(topic), Some(partition)) = (TopicName::new(topic), partition.parse().ok().and_then(PartitionIndex::new)) else {
-                continue;
-            };
-            let tp = TopicPartition { topic, partition };
+            let Some(tp) = partition_of(&folder).filter(|_| folder.is_dir()) else { continue };
             let topic_id = self.topic_id(&tp);
             if topic_id.is_some() || holds_segment(&folder) {
                 found.push(FoundPartition { topic_id, tp, folder });
@@ -217,13 +211,16 @@ impl DataFolder {
         Ok(found)
     }
 
-    /// Folders of partitions that the last run was deleting when it ended.
-    pub fn leftovers(&self) -> Result<Vec<Removal>, FolderError> {
+    /// Folders of partitions that the last run was deleting when it ended, each with the name that it had, or the beginning of a very long one.
+    pub fn leftovers(&self) -> Result<Vec<(String, Removal)>, FolderError> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(io_at(&self.path))?;
-        let unique = |name: &str| Some(name.strip_suffix("-delete")?.rsplit_once('.')?.1.to_owned());
-        let is_leftover = |name: &str| unique(name).is_some_and(|id| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        let leftovers = entries.iter().filter(|entry| entry.file_name().to_str().is_some_and(is_leftover));
-        Ok(leftovers.map(|entry| Removal::of_renamed(entry.path())).collect())
+        let leftover = |entry: &fs::DirEntry| {
+            let whole = entry.file_name();
+            let (name, unique) = whole.to_str()?.strip_suffix("-delete")?.rsplit_once('.')?;
+            let is_unique = unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit());
+            is_unique.then(|| (name.to_owned(), Removal::of_renamed(entry.path())))
+        };
+        Ok(entries.iter().filter_map(leftover).collect())
     }
 
     /// Notes that this process begins to open the logs: whoever started it sees why it takes long. [`DataFolder::begin`] ends that.
@@ -337,6 +334,12 @@ impl DataFolder {
     }
 }
 
+/// The partition whose folder has this name, if it is the name of one.
+pub fn partition_of(folder: &Path) -> Option<TopicPartition> {
+    let (topic, partition) = folder.file_name()?.to_str()?.rsplit_once('-')?;
+    Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition.parse().ok()?)? })
+}
+
 /// Whether there is a part of a log in a folder. A power cut may have taken the file that says which topic's it is.
 fn holds_segment(folder: &Path) -> bool {
     let is_segment =
@@ -411,7 +414,7 @@ mod tests {
         let folder = DataFolder::open(path.path()).expect("opens");
         let found: Vec<String> = folder.partitions().expect("lists").iter().map(|found| found.tp.to_string()).collect();
         assert_eq!(found, ["t-1", "t-2"]);
-        folder.leftovers().expect("lists").into_iter().for_each(|leftover| leftover.run().expect("removes"));
+        folder.leftovers().expect("lists").into_iter().for_each(|(_, leftover)| leftover.run().expect("removes"));
         let left = fs::read_dir(path.path()).expect("lists").filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir()));
         assert_eq!(left.count(), 5);
     }

@@ -38,7 +38,7 @@ pub use clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 pub use compact::{CompactJob, Compacted};
 pub use error::{AppendError, LogError, ReadError};
 pub use flush::{FlushJob, FlushedTo};
-pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown};
+pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown, partition_of};
 pub use index::AbortedTxn;
 pub use keep::{Housekeeping, Removal, set_stray_aside};
 pub use open::{OpenAs, SWAP_ENDING, SWAP_LEFT, gaps_end, is_too_far};

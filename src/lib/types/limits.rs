@@ -133,6 +133,8 @@ pub const DENIALS_TOLD_PERIOD: Duration = Duration::from_secs(60);
 /// No standstill of the disk that is shorter makes a node give anything up, whatever its settings: a busy one takes seconds for a sync.
 pub const STANDSTILL_MIN: Duration = Duration::from_secs(3);
 /// A disk's errors have to go on for so long before others lead in the node's place; one that passes is made up for by asking again.
-pub const DISK_ERRORS_FOR: Duration = Duration::from_secs(2);
-/// After so long without another one they are over.
+pub const DISK_ERRORS_FOR: Duration = Duration::from_secs(3);
+/// Until then they count as single ones where they lie so far apart.
+pub const DISK_ERRORS_APART_MAX: Duration = Duration::from_millis(2_500);
+/// From then on they are over after so long without another one.
 pub const DISK_ERRORS_OVER_AFTER: Duration = Duration::from_secs(15);

@@ -11,7 +11,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use crate::os::{FileSlice, PAGE_BYTES, is_of_disk, sendfile};
+use crate::os::{FileSlice, PAGE_BYTES, sendfile};
 use crate::wire::api::ApiKey;
 use crate::wire::codec::{Wire, Writer};
 use crate::wire::header::write_response_header;
@@ -161,10 +161,9 @@ impl Outbox {
         self.answers.writer.bytes.len() - self.sent + self.answers.slices.iter().map(|slice| slice.bytes_len).sum::<usize>() - self.gap_sent
     }
 
-    /// The region to blame where sending has failed with an error that no socket gives.
-    pub fn unreadable(&self, error: &io::Error) -> Option<&FileSlice> {
-        let is_of_file = error.kind() == io::ErrorKind::UnexpectedEof || is_of_disk(error);
-        self.answers.slices.front().filter(|_| is_of_file)
+    /// The region that is being sent, or comes next.
+    pub fn region(&self) -> Option<&FileSlice> {
+        self.answers.slices.front()
     }
 
     /// Sends what can be sent without waiting.

@@ -16,8 +16,10 @@ impl Partitions {
     /// Takes away the folders that are not to be served: those of topics that are gone, of an earlier life of a topic (KIP-516), or outdated.
     pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted, removed: &BTreeSet<TopicId>) -> Result<Sorted, PartitionsError> {
         let image = wanted.image;
-        self.remove_later(self.folder.leftovers()?);
-        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp)).cloned().collect();
+        let (deleted, leftovers): (BTreeSet<String>, Vec<Removal>) = self.folder.leftovers()?.into_iter().unzip();
+        self.remove_later(leftovers);
+        // The mark of a partition that was being deleted is not that of the next one under its name.
+        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp) && !deleted.contains(&tp.to_string())).cloned().collect();
         let mut sorted = Sorted { here: BTreeSet::new(), missing };
         for found in self.folder.partitions()? {
             sorted.missing.remove(&found.tp);

@@ -123,6 +123,17 @@ fn a_topic_that_was_made_again_keeps_its_records_when_its_node_dies() {
     }
 }
 
+#[test]
+fn a_node_that_died_between_two_lives_of_a_topic_has_lost_nothing() {
+    let (folder, mut image, partitions) = filled();
+    partitions.checkpoint_marks().expect("notes");
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    drop(partitions);
+    make(&mut image, 2);
+    assert_eq!(start(folder.path(), &image).notices().take(), [""; 0]);
+}
+
 /// The same where the run that found the new topic is over before it has noted anything.
 #[test]
 fn what_was_noted_of_a_topic_that_went_while_the_node_was_away_is_forgotten() {

@@ -10,11 +10,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
+use crate::controller::{BrokerLife, ClusterImage, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
 use crate::types::limits::STANDSTILL_MIN;
-use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId, TopicPartition};
 
 use super::super::disk::DiskState;
 use super::super::metadata::MetadataError;
@@ -191,8 +191,12 @@ async fn report(node: &Arc<Node>, life: BrokerLife, intent: Intent) -> Result<Be
 fn intent(node: &Node) -> Intent {
     let image = node.image();
     let left = image.broker(node.id()).is_some_and(|broker| broker.in_controlled_shutdown);
-    let falters = node.partitions.notices().has_disk_errors() || standstill_max(node) <= node.flushes.longest();
-    let is_unfit = node.disk.look(&node.folder, falters) != DiskState::Good;
+    let is_unfit = match node.disk.look(&node.folder, falters(node, &image)) {
+        DiskState::Good => false,
+        // Nodes report in step after a change of controller: without chance, two could leave and come back together for ever.
+        DiskState::Faltering => may_rest(&image, node.id()) && (left || fastrand::bool()),
+        DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+    };
     let others = || image.brokers().any(|broker| broker.id != node.id() && broker.is_active());
     match (is_unfit, left) {
         // Once it has begun to stop there is no way back.
@@ -202,6 +206,20 @@ fn intent(node: &Node) -> Intent {
         (false, true) => Intent::Return,
         (_, false) => Intent::Serve,
     }
+}
+
+/// Whether the disk hangs, or gives errors for a partition that another node could lead.
+fn falters(node: &Node, image: &ClusterImage) -> bool {
+    let has_others = |tp: &TopicPartition| {
+        image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition)).is_some_and(|now| 1 < now.replicas.len())
+    };
+    node.partitions.notices().erring().iter().any(has_others) || standstill_max(node) <= node.flushes.longest()
+}
+
+/// A disk that falters serves most partitions, and these would have too few replicas in sync with two nodes out. So its node stays out only while
+/// no other one is. Two that have left at once both come back.
+fn may_rest(image: &ClusterImage, me: BrokerId) -> bool {
+    image.brokers().all(|other| other.id == me || other.is_active())
 }
 
 /// For how long the disk may hang before others take over: as long as a leader waits for a follower.
