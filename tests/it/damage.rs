@@ -10,7 +10,7 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::cli_records::{check, ok};
-use crate::cluster_local::Place;
+use crate::cluster_local::{Place, roles};
 use crate::support::{LONG, Node, until};
 
 /// Every batch has an entry in the index, and the broker's own topics are small.
@@ -428,6 +428,23 @@ fn what_a_node_with_damaged_metadata_advises_loses_no_records() {
     fs::rename(place.clusters().join("dev/node-1/klog-quorum"), place.path("away")).unwrap();
     place.cluster("up -d").good();
     assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
+}
+
+#[test]
+fn metadata_from_when_a_node_was_alone_do_not_make_it_a_cluster_of_its_own() {
+    let place = Place::new();
+    let (quorum, copy) = (place.clusters().join("dev/node-1/klog-quorum"), place.path("copy"));
+    place.cluster("up -d -n 1 --port auto").good();
+    assert!(Command::new("cp").arg("-a").args([&quorum, &copy]).status().unwrap().success());
+    (0..2).for_each(|_| _ = place.cluster("add").good());
+    until("three vote", LONG, || (roles(&place) == ["controller", "voter", "voter"]).then_some(()));
+    place.words("topic create t --assign 1").good();
+    place.cluster("stop 1").good();
+    fs::remove_dir_all(&quorum).and_then(|()| fs::rename(copy, &quorum)).unwrap();
+    place.cluster("start 1").bad(1, &["move klog-quorum away instead"]);
+    fs::remove_dir_all(&quorum).unwrap();
+    place.cluster("start 1").good();
+    assert!(quorum.with_file_name("t-0").exists());
 }
 
 #[test]

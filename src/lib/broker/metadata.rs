@@ -86,9 +86,9 @@ pub enum MetadataError {
         /// The folder.
         path: PathBuf,
     },
-    /// The metadata log of a node alone has lost its end.
+    /// The metadata log has lost its end, and what is left names no other voter.
     #[error(
-        "{} was written to under newer metadata than it has now: their last {lost_count} change(s) are damaged or missing. Put them back (klog-quorum); or copy what is to be kept, and remove the files klog-applied and klog-broker-epoch to start without them: topics that they made are deleted then",
+        "{} was written to under newer metadata than it has now: their last {lost_count} change(s) are damaged or missing. Put them back (klog-quorum); or copy what is to be kept, and remove the files klog-applied and klog-broker-epoch to start without them: topics that they made are deleted then. Where other nodes have joined this one, move klog-quorum away instead, and name them in --peers",
         path.display()
     )]
     ShortMetadata {

@@ -182,7 +182,7 @@ impl Applier {
         let changed = 0 < self.records_count;
         if changed && self.opened {
             let votes_alone = self.node.quorum.roles.members().voters.iter().eq([&self.node.id()]);
-            applied::note(self.node.folder.path(), if votes_alone { self.index } else { 0 });
+            applied::note(self.node.folder.path(), self.index, votes_alone);
             self.follow();
         }
         self.node.metadata.show(changed.then_some(&self.image), self.index);

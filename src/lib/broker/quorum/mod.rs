@@ -112,7 +112,7 @@ impl QuorumHandle {
             }
             other => other.into(),
         })?;
-        applied::check(data, quorum.status().last_index)?;
+        applied::check(data, &quorum.status())?;
         let (driver, driver_queue) = DriverInbox::new();
         let (applier, applier_queue) = channel();
         let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_ASKS_MAX);
