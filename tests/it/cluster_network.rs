@@ -196,9 +196,9 @@ impl Machines {
         });
     }
 
-    /// Waits until a node has given up its connections to another one's listener for nodes.
+    /// Waits until a node has given up its connections with another one, those that it has made and those that it has taken.
     fn gives_up(&self, id: i32, other: i32) {
-        let filter = format!("state established dst {} dport = :9093", address(other));
+        let filter = format!("state established dst {} ( dport = :9093 or sport = :9093 )", address(other));
         until("connections on which nothing arrives are given up", LONG, || {
             let open = self.network(id).command("ss").arg("-Htn").args(filter.split(' ')).output().unwrap();
             assert!(open.status.success(), "{open:?}");
@@ -262,6 +262,22 @@ fn what_gets_lost_on_one_way_costs_one_follower_and_no_record() {
     machines.comes_to(mute, &[leader], vec![1, 2, 3]);
     machines.write(mute, "after");
     assert_eq!(machines.values(), ["before", "meanwhile", "after"]);
+}
+
+/// The node takes the controller for dead, and the one that is left for no majority; it would go on acknowledging what is thrown away later.
+#[test]
+fn a_node_that_is_refused_on_its_way_to_the_controller_learns_that_it_is_cut_off() {
+    let settings = [&LEASES[..], &["controller.quorum.election.timeout.ms=6000"]].concat();
+    let Some(machines) = Machines::start(&settings) else { return };
+    let (controller, [_, cut]) = (machines.leader, machines.others);
+    // Nobody listens at that address on its own machine.
+    let own = format!("{}/32 dev lo", address(controller));
+    assert!(machines.network(cut).ip(&format!("address add {own}")));
+    machines.gives_up(cut, controller);
+    let refused = || machines.klog(cut, &["topic", "list"]).stderr.contains("Connection refused");
+    until("clients are refused there", LONG, || refused().then_some(()));
+    assert!(machines.network(cut).ip(&format!("address delete {own}")));
+    machines.comes_to(cut, &[1, 2, 3], vec![1, 2, 3]);
 }
 
 /// A follower that gets what is new slowly, and everything else too, is waited for and is not lost.

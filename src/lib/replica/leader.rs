@@ -128,9 +128,11 @@ impl Replica {
         }
         let leader_end = self.log_end;
         let Some(follower) = self.followers.get_mut(&by) else { return };
+        let has_copied = follower.end != Some(end);
         follower.fetched(now, end, leader_end);
         follower.broker_epoch = broker_epoch;
-        if self.leaves_at(by).is_none_or(|at| now < at) {
+        let may_stay = self.leaves_at(by).is_none_or(|at| now < at);
+        if may_stay {
             self.overdue.remove(&by);
         }
         let Some(follower) = self.followers.get_mut(&by) else { return };
@@ -138,7 +140,10 @@ impl Replica {
             follower.start = start;
             out.push(Effect::LowWatermarkMoved);
         }
-        self.isr_grow(now, by, out);
+        // Where the mark rests for want of replicas, one that copies nothing has reached it too, and would join and leave for ever.
+        if may_stay || has_copied {
+            self.isr_grow(now, by, out);
+        }
         self.advance(now, out);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::client::peer::{Lane, admit};
+use crate::client::peer::{Lane, admit, watch_for_silence};
 
 use super::super::connection::{self, Caller};
 use super::super::node::Node;
@@ -47,6 +47,8 @@ async fn meet(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, 
     let _ = stream.set_nodelay(true);
     let admitted = tokio::time::timeout(ADMIT_MAX, admit(&mut stream, node.id(), &door)).await.ok()?.ok()?;
     let Some(peer) = admitted.peer else { return Some((stream, Caller::Operator, None)) };
+    // Else it would stay for ever where the caller has given it up unheard, and a follower would wait for an answer that is sent ever more seldom.
+    let _ = watch_for_silence(&stream);
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);

@@ -97,6 +97,13 @@ impl Node {
         }
     }
 
+    /// Whether that node follows a controller other than this one: its answer to a report says so.
+    pub(super) async fn has_other_controller(&self, peer: BrokerId, beat: &Beat) -> bool {
+        let request = ControlRequest { heartbeat: Some(beat_to_wire(beat)), ..ControlRequest::default() };
+        let response = self.call_controller(peer, Lane::Beat, &request).await;
+        response.is_ok_and(|response| BrokerId::new(response.leader).is_some_and(|leader| leader != self.id()))
+    }
+
     async fn ask(self: &Arc<Self>, command: &Command, request: &ControlRequest, deadline: Instant) -> Result<Reply, ControlError> {
         // An election takes twice its timeout at most.
         let election = Duration::from_millis(self.settings().quorum_election_ms.saturating_mul(2));

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -301,9 +302,20 @@ async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
         tokio::time::sleep(step).await;
         if SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1 {
             // Dead are those whose sockets refuse.
-            note_cut_off(node, may_be_outvoted(node, |id| !node.peers.is_dead(id)));
+            let is_cut_off = may_be_outvoted(node, |id| !node.peers.is_dead(id)) || hears_of_controller(node, session).await;
+            // A report may have been answered meanwhile.
+            note_cut_off(node, is_cut_off && SESSION_STEPS <= silence.load(Ordering::Relaxed));
         }
     }
+}
+
+/// Whether a voter that can be reached has a controller. A firewall that refuses makes the living look dead, and they go on without this node.
+async fn hears_of_controller(node: &Node, within: Duration) -> bool {
+    let Some(life) = node.quorum.life() else { return false };
+    let beat = Beat { life, applied: node.metadata.applied(), ready: false, intent: Intent::Serve };
+    let reached = &node.quorum.roles.members().voters & &node.peers.reach().borrow().connected;
+    let asked = join_all(reached.into_iter().map(|peer| tokio::time::timeout(within, node.has_other_controller(peer, &beat))));
+    asked.await.contains(&Ok(true))
 }
 
 impl Node {

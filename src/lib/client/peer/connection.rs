@@ -158,7 +158,8 @@ impl Drop for Abandoned<'_> {
     }
 }
 
-fn watch_for_silence(stream: &TcpStream) -> nix::Result<()> {
+/// Has a connection between nodes end within seconds where nothing arrives any more. Each side has to see to that for itself.
+pub fn watch_for_silence(stream: &TcpStream) -> nix::Result<()> {
     setsockopt(stream, sockopt::TcpUserTimeout, &LOST_MS_MAX)?;
     setsockopt(stream, sockopt::TcpKeepIdle, &SIGN_S)?;
     setsockopt(stream, sockopt::TcpKeepInterval, &SIGN_S)?;

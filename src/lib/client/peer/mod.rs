@@ -5,7 +5,7 @@ mod connection;
 mod gate;
 mod handshake;
 
-pub use connection::PeerConnection;
+pub use connection::{PeerConnection, watch_for_silence};
 pub use gate::{Fault, Gate};
 pub use handshake::{Admitted, Door, Met, Secret, admit, dial};
 
