@@ -497,6 +497,15 @@ fn a_repair_that_ended_before_it_forgot_a_lost_marker_hides_nothing_that_was_com
     keys_are(&data.start(&[]), "0", "ac");
 }
 
+#[test]
+fn a_wrong_marker_in_the_index_takes_no_records_along_after_an_earlier_repair() {
+    let data = with_transactions();
+    fs::write(data.file(0, "log.damaged-61"), "?").unwrap();
+    write_at(&data.file(0, "txnindex"), 24, &[1]);
+    data.repair();
+    keys_are(&data.start(&[]), "0", "ac");
+}
+
 /// The index of the segment that was to replace both has taken the place of the first one's.
 #[test]
 fn a_compaction_that_was_interrupted_is_no_damage() {

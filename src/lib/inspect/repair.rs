@@ -11,9 +11,6 @@ use super::scan::{Piece, scan_before};
 use super::verify::verify;
 use crate::os::{replace_file, sync_folder};
 
-/// What stands between a segment's offset and the position in the name of bytes that were taken out of it.
-const KEPT_ENDING: &str = "log.damaged-";
-
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
@@ -44,9 +41,24 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
             Piece::Damage { position, bytes_len, .. } => bad.push(Range { position: *position, bytes_len: *bytes_len }),
             Piece::Room { .. } => {}
         })?;
-        if !bad.is_empty() {
-            indexes.extend(take_out(&segment.path, &good, &bad, dry, &mut done)?);
+        if bad.is_empty() {
+            continue;
         }
+        for range in &bad {
+            let kept = kept_aside(&segment.path, range.position);
+            let name = kept.file_name().unwrap_or_default().to_string_lossy();
+            let what = format!("{} bytes at {} are taken out and kept as {name}", range.bytes_len, range.position);
+            done.push(Repair { file: segment.path.clone(), what });
+        }
+        let own: Vec<PathBuf> =
+            ["index", "timeindex"].map(|kind| segment.path.with_extension(kind)).into_iter().filter(|path| path.exists()).collect();
+        if !dry {
+            // They go first: who ends this amid it must not find them beside a segment in which batches lie elsewhere.
+            own.iter().try_for_each(fs::remove_file)?;
+            sync_folder(&partition.folder)?;
+            rewrite(&segment.path, &good, &bad)?;
+        }
+        indexes.extend(own);
         // It is not made again, for it may know what the log does not say any more.
         if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
             let file = segment.path.with_extension("txnindex");
@@ -79,26 +91,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
     Ok(done)
 }
 
-/// Leaves the good bytes of a segment, and adds that to what is `done`. Returns the indexes that go with it.
-fn take_out(segment: &Path, good: &[Range], bad: &[Range], dry: bool, done: &mut Vec<Repair>) -> io::Result<Vec<PathBuf>> {
-    for range in bad {
-        let kept = kept_aside(segment, range.position);
-        let name = kept.file_name().unwrap_or_default().to_string_lossy();
-        let what = format!("{} bytes at {} are taken out and kept as {name}", range.bytes_len, range.position);
-        done.push(Repair { file: segment.to_owned(), what });
-    }
-    let own: Vec<PathBuf> =
-        ["index", "timeindex"].map(|kind| segment.with_extension(kind)).into_iter().filter(|path| path.exists()).collect();
-    if !dry {
-        // They go first: who ends this amid it must not find them beside a segment in which batches lie elsewhere.
-        own.iter().try_for_each(fs::remove_file)?;
-        segment.parent().map_or(Ok(()), sync_folder)?;
-        rewrite(segment, good, bad)?;
-    }
-    Ok(own)
-}
-
-/// The aborted transactions whose markers lie in damage, or in what a repair took out that was interrupted. Their records would be taken for part of the producer's next one.
+/// The aborted transactions whose markers lie in damage. Their records would be taken for part of the producer's next one.
 fn unmarked(partition: &Partition) -> io::Result<Vec<Aborted>> {
     let mut unmarked = Vec::new();
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -106,31 +99,23 @@ fn unmarked(partition: &Partition) -> io::Result<Vec<Aborted>> {
         if listed.is_empty() {
             continue;
         }
-        let was_repaired = has_kept_aside(&segment.path)?;
         let (mut lost, mut end, mut is_in_damage) = (Vec::new(), segment.base, false);
         scan_before(&segment.path, next, |piece| match piece {
             Piece::Batch(batch) => {
-                lost.extend((std::mem::take(&mut is_in_damage) || was_repaired).then_some(end..batch.header().base_offset));
+                lost.extend(std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset));
                 end = batch.header().last_offset().saturating_add(1);
             }
             Piece::Damage { .. } => is_in_damage = true,
             Piece::Room { .. } => {}
         })?;
-        lost.extend((is_in_damage || was_repaired).then_some(end..next.unwrap_or(i64::MAX)));
+        lost.extend(is_in_damage.then_some(end..next.unwrap_or(i64::MAX)));
         unmarked.extend(listed.into_iter().filter(|aborted| lost.iter().any(|offsets| offsets.contains(&aborted.marker))));
     }
     Ok(unmarked)
 }
 
 fn kept_aside(segment: &Path, position: u64) -> PathBuf {
-    segment.with_extension(format!("{KEPT_ENDING}{position}"))
-}
-
-/// Whether a repair has taken something out of that segment.
-fn has_kept_aside(segment: &Path) -> io::Result<bool> {
-    let begins = segment.with_extension(KEPT_ENDING);
-    let files = fs::read_dir(segment.parent().unwrap_or(segment))?.collect::<io::Result<Vec<_>>>()?;
-    Ok(files.iter().any(|file| file.path().as_os_str().as_encoded_bytes().starts_with(begins.as_os_str().as_encoded_bytes())))
+    segment.with_extension(format!("log.damaged-{position}"))
 }
 
 /// The bad bytes go to files of their own first, then a file of the good ones takes the segment's place.

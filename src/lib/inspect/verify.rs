@@ -53,7 +53,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
         let places = verify_segment(segment, next, &mut transactions, &mut verified)?;
         verify_index(segment, &places, &mut verified)?;
         verify_time_index(segment, next, &places, &mut verified)?;
-        // Without the index of offsets, what is missing is found again.
+        // Without the index of offsets what is missing is found again, but what is too much stays: a repair that was interrupted leaves that.
         let is_kept = segment.path.with_extension("index").exists();
         if let Some(what) = transactions.check(&own_aborted(partition, segment)?, is_kept) {
             verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
