@@ -134,6 +134,11 @@ fn a_verb_that_gets_no_threads_says_so() {
     }
 }
 
+/// The nodes that are not fenced, as one of them sees it.
+fn serving(trio: &Trio, through: i32) -> Vec<i32> {
+    trio.raw(through).call(0, &DescribeClusterRequest::default()).brokers.iter().map(|broker| broker.broker_id).collect()
+}
+
 /// The numbers of the nodes.
 fn controller_last(trio: &Trio) -> [i32; 3] {
     let controller = trio.controller();
@@ -150,11 +155,22 @@ fn a_controller_whose_disk_hangs_takes_no_other_node_along() {
     trio.create("t", &[a, hung, b], &[]);
     trio.comes_to(a, "t", "it is out", isr_is(&[a, b]));
     assert_eq!(trio.produce(a, "t", -1, b"a"), ErrorCode::None);
-    let brokers = || trio.raw(a).call(0, &DescribeClusterRequest::default()).brokers;
-    until("it is fenced", LONG, || brokers().iter().all(|broker| broker.broker_id != hung).then_some(()));
+    until("it is fenced", LONG, || (!serving(&trio, a).contains(&hung)).then_some(()));
     system.allow(&call);
     trio.comes_to(a, "t", "it is back", isr_is(&[1, 2, 3]));
     assert!(trio.place.cluster(&format!("logs {hung}")).stdout.contains("has applied no metadata for a long time"));
+}
+
+/// It asks the others who leads, for its reports have had no answer: that must not count as one.
+#[test]
+fn a_node_whose_disk_hangs_is_fenced_beside_a_dead_one() {
+    let system = System::new();
+    let trio = system.start_trio(3_000);
+    let [dead, hung, controller] = controller_last(&trio);
+    trio.place.cluster(&format!("kill {dead}")).good();
+    system.refuse(&format!("mkdir.{}", trio.of(hung, "pid")), HANGS);
+    trio.create("t", &[controller, hung], &[]);
+    until("it is fenced", LONG, || (serving(&trio, controller) == [controller]).then_some(()));
 }
 
 #[test]

@@ -180,9 +180,11 @@ impl Applier {
             return;
         }
         let changed = 0 < self.records_count;
-        if changed && self.opened {
+        if self.opened {
             let votes_alone = self.node.quorum.roles.members().voters.iter().eq([&self.node.id()]);
             applied::note(self.node.folder.path(), self.index, votes_alone);
+        }
+        if changed && self.opened {
             self.follow();
         }
         self.node.metadata.show(changed.then_some(&self.image), self.index);

@@ -97,9 +97,9 @@ impl Node {
         }
     }
 
-    /// Whether that node follows a controller other than this one: its answer to a report says so.
-    pub(super) async fn has_other_controller(&self, peer: BrokerId, beat: &Beat) -> bool {
-        let request = ControlRequest { heartbeat: Some(beat_to_wire(beat)), ..ControlRequest::default() };
+    /// Whether that node knows of a controller other than this one, which may be itself.
+    pub(super) async fn has_other_controller(&self, peer: BrokerId) -> bool {
+        let request = ControlRequest { who_leads: true, ..ControlRequest::default() };
         let response = self.call_controller(peer, Lane::Beat, &request).await;
         response.is_ok_and(|response| BrokerId::new(response.leader).is_some_and(|leader| leader != self.id()))
     }
@@ -420,6 +420,10 @@ fn wish(node: &Node, peer: BrokerId, request: ControlRequest) -> Option<Wish> {
 
 /// Answers another node; nothing where what it sent is not to be answered.
 pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRequest) -> Option<ControlResponse> {
+    let leader = || node.controller().map_or(-1, BrokerId::get);
+    if request.who_leads {
+        return Some(ControlResponse { leader: leader(), ..done(0) });
+    }
     let answered = match wish(node, peer, request)? {
         Wish::Beat(beat) => node.beat_here(beat).await.map(|answer| match answer {
             BeatAnswer::Known { fenced, index } => ControlResponse { fenced, ..done(index) },
@@ -427,13 +431,12 @@ pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRe
         }),
         Wish::Command(command) => node.decide_here(command).await.map(control_reply),
     };
-    let leader = node.controller().map_or(-1, BrokerId::get);
     Some(answered.unwrap_or_else(|error| {
         let outcome = match error {
             ControlError::NotController | ControlError::Lost | ControlError::Stopping => NOT_CONTROLLER,
             ControlError::Busy | ControlError::TimedOut | ControlError::TooLarge(_) => LATER,
         };
-        ControlResponse { outcome, leader, ..ControlResponse::default() }
+        ControlResponse { outcome, leader: leader(), ..ControlResponse::default() }
     }))
 }
 

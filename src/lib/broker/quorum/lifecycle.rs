@@ -218,9 +218,11 @@ fn falters(node: &Node, image: &ClusterImage) -> bool {
 }
 
 /// A disk that falters serves most partitions, and these would have too few replicas in sync with two nodes out. So its node stays out only while
-/// no other one is. Two that have left at once both come back.
+/// no other one is with which it shares any. Two that have left at once both come back.
 fn may_rest(image: &ClusterImage, me: BrokerId) -> bool {
-    image.brokers().all(|other| other.id == me || other.is_active())
+    let is_out = |id: &BrokerId| *id != me && image.broker(*id).is_none_or(|other| !other.is_active());
+    let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+    !partitions.any(|partition| partition.replicas.contains(&me) && partition.replicas.iter().any(is_out))
 }
 
 /// For how long the disk may hang before others take over: as long as a leader waits for a follower.
@@ -311,10 +313,8 @@ async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
 
 /// Whether a voter that can be reached has a controller. A firewall that refuses makes the living look dead, and they go on without this node.
 async fn hears_of_controller(node: &Node, within: Duration) -> bool {
-    let Some(life) = node.quorum.life() else { return false };
-    let beat = Beat { life, applied: node.metadata.applied(), ready: false, intent: Intent::Serve };
     let reached = &node.quorum.roles.members().voters & &node.peers.reach().borrow().connected;
-    let asked = join_all(reached.into_iter().map(|peer| tokio::time::timeout(within, node.has_other_controller(peer, &beat))));
+    let asked = join_all(reached.into_iter().map(|peer| tokio::time::timeout(within, node.has_other_controller(peer))));
     asked.await.contains(&Ok(true))
 }
 

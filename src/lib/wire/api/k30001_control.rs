@@ -12,6 +12,7 @@ message! {
         alter: Option<AlterPartitions> => 0..; null 0..,
         create: Option<CreateOnDemand> => 0..; null 0..,
         producer_ids: bool => 0..,
+        who_leads: bool => 0..; tag 0,
     }
     /// A node is there, in a new life. `clean_epoch` is the epoch of its last life, if that ended cleanly, else -1; -2 where it has no logs; -3
     /// where those of `short` are only known to be empty.
