@@ -120,7 +120,7 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
             DiskState::Unwritable => {
                 format!("{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can")
             }
-            DiskState::Faltering => format!("the disk of {data} gives errors, or hangs: other nodes lead until that passes, if all of them serve"),
+            DiskState::Faltering => format!("the disk of {data} gives errors, or hangs: other nodes lead until that passes, unless one of them is out, too"),
             DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has had no trouble for a while"),
             DiskState::Good if before == DiskState::Unwritable => format!("{data} can be written to again"),
             DiskState::Good => format!("the disk of {data} has room again"),

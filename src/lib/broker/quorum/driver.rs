@@ -129,7 +129,7 @@ pub struct Driver {
     pub snapshot_bytes: u64,
     /// How the applier gets on.
     pub headway: Arc<Headway>,
-    /// For how long it may stand still while this node leads. Less than a session, after which the others would take themselves for cut off.
+    /// For how long it may stand still while this node leads. After a session the others take themselves for cut off, so less is better.
     pub standstill_max: Duration,
 }
 

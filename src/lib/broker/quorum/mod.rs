@@ -8,6 +8,7 @@ mod asking;
 mod controller;
 mod driver;
 mod entry;
+mod fitness;
 mod lifecycle;
 mod roles;
 
