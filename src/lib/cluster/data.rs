@@ -7,7 +7,7 @@ use std::path::Path;
 use super::ClusterError;
 use super::process::Process;
 use crate::os::remove_tree;
-use crate::types::TopicName;
+use crate::types::TopicPartition;
 
 /// Where a node keeps the log of the metadata quorum, in its data folder.
 const QUORUM_LOG: &str = "klog-quorum/raft.log";
@@ -98,10 +98,9 @@ fn is_partition(name: &str, folder: &Path) -> bool {
         (is_offset && ["log", "index", "timeindex", "txnindex", "snapshot"].contains(&ending))
             || ["partition.metadata", "partition.metadata.tmp", "leader-epoch-checkpoint"].contains(&name.as_str())
     };
-    let is_named = name.rsplit_once('-').is_some_and(|(topic, index)| TopicName::new(topic).is_ok() && index.parse::<u32>().is_ok());
     // An empty one is left by a node that was killed while it made it, or by a removal that was broken off.
     let names = names_in(folder);
-    is_named && (names.is_empty() || names.iter().any(is_of_log))
+    TopicPartition::parse(name).is_some() && (names.is_empty() || names.iter().any(is_of_log))
 }
 
 /// None where the folder cannot be read.

@@ -104,6 +104,7 @@ fn partition(folder: &Path) -> io::Result<Option<Partition>> {
     // A link has the partition's name, whatever it leads to; `.` has none of its own.
     let real = if folder.is_symlink() { folder.to_owned() } else { folder.canonicalize()? };
     let Some(name) = real.file_name().and_then(|name| name.to_str()) else { return Ok(None) };
+    // Not `TopicPartition::parse`: a copy may have a name that no topic can have.
     let Some((topic, number)) = in_service(name).rsplit_once('-') else { return Ok(None) };
     let Some(number) = number.parse().ok().filter(|number| 0 <= *number) else { return Ok(None) };
     let mut segments = Vec::new();

@@ -336,8 +336,7 @@ impl DataFolder {
 
 /// The partition whose folder has this name, if it is the name of one.
 pub fn partition_of(folder: &Path) -> Option<TopicPartition> {
-    let (topic, partition) = folder.file_name()?.to_str()?.rsplit_once('-')?;
-    Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition.parse().ok()?)? })
+    TopicPartition::parse(folder.file_name()?.to_str()?)
 }
 
 /// Whether there is a part of a log in a folder. A power cut may have taken the file that says which topic's it is.
