@@ -82,7 +82,7 @@ pub async fn removal(node: Arc<Node>) {
         // What cannot be removed now is found by the next start. The node is not held meanwhile: whoever stops it need not wait.
         let failures = move || removals.into_iter().filter_map(|removal| removal.run().err()).collect::<Vec<_>>();
         for error in tokio::task::spawn_blocking(failures).await.unwrap_or_default() {
-            node.partitions.notices().file_failed(FileWork::Delete, &error);
+            node.partitions.faults().file_failed(FileWork::Delete, &error);
         }
     }
 }

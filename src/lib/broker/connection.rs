@@ -303,7 +303,7 @@ impl Connection {
                 Ok(Sent::OnDisk(region)) => outbox::load(region).await,
                 Err(error) => {
                     if let Some(records) = self.outbox.region() {
-                        self.cx.node.partitions.notices().unsent(records, error);
+                        self.cx.node.partitions.faults().unsent(records, error);
                     }
                     return Err(End::Broken);
                 }

@@ -11,6 +11,7 @@ mod context;
 mod coordinators;
 mod disk;
 mod dispatch;
+mod faults;
 mod features;
 mod flushes;
 mod groups;

@@ -9,11 +9,9 @@ use std::time::Instant;
 
 use tokio::sync::Notify;
 
-use super::disk::Errors;
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
-use crate::log::{FolderError, LogError, partition_of};
-use crate::os::{FileSlice, is_of_disk};
+use crate::log::FolderError;
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::ApiKey;
@@ -142,7 +140,6 @@ struct State {
     /// The denials that were told lately, each with its user, and when the first of them was.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,
     unsaid: Vec<String>,
-    disk_errors: Errors,
 }
 
 impl Notices {
@@ -154,54 +151,13 @@ impl Notices {
         self.add_as(notice.to_string(), notice);
     }
 
-    fn add_as(&self, known_by: String, notice: &Notice) {
+    /// Tells it unless one was told that is known by the same words.
+    pub(super) fn add_as(&self, known_by: String, notice: &Notice) {
         let mut state = self.state();
         if state.known.insert(known_by) {
             state.unsaid.push(notice.to_string());
             self.added.notify_one();
         }
-    }
-
-    /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
-    pub(super) fn failed(&self, tp: &TopicPartition, what: Work, why: &io::Error) {
-        self.count(tp, why);
-        self.add_as(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
-    }
-
-    /// The same of work for which nobody waits.
-    pub(super) fn file_failed(&self, what: FileWork, why: &LogError) {
-        let cause = if let LogError::Io { source, .. } = why { cause_of(source) } else { String::new() };
-        self.add_as(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
-    }
-
-    /// Records that were found for an answer could not be put into it. Only the disk's own errors are told: the connection may have broken, or the
-    /// log may have been cut meanwhile.
-    pub(super) fn unsent(&self, records: &FileSlice, source: io::Error) {
-        if is_of_disk(&source) {
-            let path = records.file.path().unwrap_or_default();
-            path.parent().and_then(partition_of).iter().for_each(|tp| self.count(tp, &source));
-            self.file_failed(FileWork::Send, &LogError::Io { path, source });
-        }
-    }
-
-    /// Counts a failure that a partition's clients feel, whether or not it is told.
-    pub(super) fn count(&self, tp: &TopicPartition, why: &io::Error) {
-        self.state().disk_errors.note(tp, why, Instant::now());
-    }
-
-    /// The partitions for which the disk has given errors for some time, and lately.
-    pub(super) fn erring(&self) -> Vec<TopicPartition> {
-        self.state().disk_errors.going_on(Instant::now())
-    }
-
-    /// Told of the first partition alone: the node has to start again in any case.
-    pub(super) fn poisoned(&self, tp: &TopicPartition, why: String) {
-        self.add_as("poisoned".to_owned(), &Notice::Poisoned { tp: tp.clone(), why });
-    }
-
-    /// A follower's log ends `at` a batch that it does not take. Told once of a partition, wherever that happens next.
-    pub(super) fn came_damaged(&self, tp: &TopicPartition, at: Offset) {
-        self.add_as(format!("damaged {tp}"), &Notice::CameDamaged { tp: tp.clone(), at });
     }
 
     pub(super) fn sent_away(&self, why: Unwelcome) {
@@ -243,10 +199,6 @@ impl Notices {
     pub async fn added(&self) {
         self.added.notified().await;
     }
-}
-
-fn cause_of(error: &io::Error) -> String {
-    format!("{:?} {:?}", error.kind(), error.raw_os_error())
 }
 
 #[cfg(test)]

@@ -18,7 +18,8 @@ use crate::replica::{Acks, Assignment, Effect, Event, IsrAnswer, Outcome, Refusa
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, ProducerStamp};
 
-use super::notices::{Notices, Work};
+use super::faults::Faults;
+use super::notices::Work;
 use super::replication::{IsrProposal, IsrProposals};
 use super::watch::{Watch, Watches};
 
@@ -43,7 +44,7 @@ pub struct Partition {
     rolled: Arc<Notify>,
     /// See [`Partition::flush_turn`].
     flushing: tokio::sync::Mutex<()>,
-    notices: Arc<Notices>,
+    faults: Arc<Faults>,
 }
 
 #[derive(Debug)]
@@ -150,8 +151,8 @@ pub struct Marks {
 }
 
 impl Partition {
-    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk, `notices` why it cannot be written.
-    pub fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>, notices: Arc<Notices>) -> Partition {
+    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk, `faults` why it cannot be written.
+    pub(super) fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>, faults: Arc<Faults>) -> Partition {
         let rules = log.config().rules(true);
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
         let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
@@ -173,7 +174,7 @@ impl Partition {
             rules: RwLock::new(Arc::new(rules)),
             rolled,
             flushing: tokio::sync::Mutex::default(),
-            notices,
+            faults,
         }
     }
 
@@ -200,7 +201,7 @@ impl Partition {
         let mut state = self.lock_to_append();
         // A log that fails here takes nothing more, and `publish` tells those whose batches they were.
         if let Err(error) = state.publish() {
-            self.notices.failed(&self.tp, Work::Write, &error);
+            self.faults.failed(&self.tp, Work::Write, &error);
         }
         state
     }
@@ -208,7 +209,7 @@ impl Partition {
     /// Tells the operator where it was the system that refused: a producer gets a code that does not say why, and of a follower nobody hears.
     fn note_failure(&self, what: Work, error: &AppendError) {
         if let AppendError::Io(error) = error {
-            self.notices.failed(&self.tp, what, error);
+            self.faults.failed(&self.tp, what, error);
         }
     }
 

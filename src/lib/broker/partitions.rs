@@ -21,6 +21,7 @@ use crate::log::{DataFolder, FolderError, Log, LogConfig, LogError, Offsets, Ope
 use crate::replica::{Assignment, LogMarks, Replica, ReplicaRules};
 use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
 
+use super::faults::Faults;
 use super::groups::OFFSETS_TOPIC;
 use super::headway::Headway;
 use super::notices::{FileWork, Notice, Notices, Work};
@@ -102,6 +103,7 @@ pub struct Partitions {
     rolled: Arc<Notify>,
     notes: Notes,
     notices: Arc<Notices>,
+    faults: Arc<Faults>,
     headway: Arc<Headway>,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
@@ -164,10 +166,12 @@ impl Seen {
 impl Partitions {
     /// The partitions in `folder`, none of them open yet.
     pub fn new(me: BrokerId, folder: Arc<DataFolder>) -> Partitions {
+        let notices = Arc::default();
         Partitions {
             me,
             notes: Notes::new(Arc::clone(&folder)),
-            notices: Arc::default(),
+            faults: Arc::new(Faults::new(Arc::clone(&notices))),
+            notices,
             headway: Arc::default(),
             folder,
             table: RwLock::default(),
@@ -189,6 +193,11 @@ impl Partitions {
     /// What an operator is to be told of them.
     pub fn notices(&self) -> &Notices {
         &self.notices
+    }
+
+    /// Who is told where work on their files fails.
+    pub(super) fn faults(&self) -> &Faults {
+        &self.faults
     }
 
     /// How whoever makes them follow the metadata gets on: each partition is a step.
@@ -241,7 +250,7 @@ impl Partitions {
     /// A partition could not be read. Clients learn no more than that; the operator is told why.
     pub(super) fn note_unreadable(&self, partition: &Partition, error: &std::io::Error) {
         if error.kind() != std::io::ErrorKind::NotFound {
-            self.notices.failed(partition.tp(), Work::Read, error);
+            self.faults.failed(partition.tp(), Work::Read, error);
         } else if self.folder.check_in_place().is_ok() {
             // That all of the folder is away is told otherwise, and passes.
             self.notices.add(&Notice::Vanished { folder: self.folder.partition(partition.tp()) });
@@ -270,7 +279,7 @@ impl Partitions {
         self.change(wanted, &Noted::nothing()).inspect_err(|error| {
             // What is wrong with all of the folder is told with the state of its disk.
             if let PartitionsError::Log(error) = error {
-                self.notices.file_failed(FileWork::Follow, error);
+                self.faults.file_failed(FileWork::Follow, error);
             }
         })
     }
@@ -505,7 +514,7 @@ impl Partitions {
         };
         let log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall());
         if let Err(LogError::Io { source, .. }) = &log {
-            self.notices.count(&tp, source);
+            self.faults.count(&tp, source);
         }
         let mut log = log?;
         log.set_cleaned_to(at(&noted.cleaned));
@@ -514,7 +523,7 @@ impl Partitions {
         let marks = LogMarks { start: log.start(), high_watermark: at(&noted.marks), end: log.end() };
         let replica = Replica::new(self.me, clock.tick(), assignment, rules, marks);
         let proposals = Arc::clone(&self.replication.proposals);
-        Ok(Arc::new(Partition::new(log, replica, proposals, Arc::clone(&self.rolled), Arc::clone(&self.notices))))
+        Ok(Arc::new(Partition::new(log, replica, proposals, Arc::clone(&self.rolled), Arc::clone(&self.faults))))
     }
 
     /// Notes how far each log is on the disk and where it begins, so that the next start reads little again.

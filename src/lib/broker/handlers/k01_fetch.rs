@@ -434,7 +434,7 @@ impl Fetch {
         let mut leaders = BTreeSet::new();
         let mut records_of = |slice: FileSlice| {
             let records = partition_answer_records(&slice, &mut slices, &mut copied);
-            records.map_err(|error| self.cx.node.partitions.notices().unsent(&slice, error)).ok()
+            records.map_err(|error| self.cx.node.partitions.faults().unsent(&slice, error)).ok()
         };
         for ((topic, asked), part) in wanted.iter().zip(tried.parts) {
             let answer = partition_answer(self.version, asked.partition, part, &mut records_of);

@@ -113,7 +113,7 @@ impl Partition {
                 let (segments_count, start) = (log.segments_count(), log.start());
                 let appended = log.append_as_follower(batches, now);
                 if let Err(AppendError::Damaged(_)) = appended {
-                    self.notices.came_damaged(&self.tp, log.end());
+                    self.faults.came_damaged(&self.tp, log.end());
                 }
                 let chores = Chores::after_append(log, segments_count, now);
                 state.log_grown(tick, asked.from);
@@ -127,7 +127,7 @@ impl Partition {
         };
         state.log_cut(tick);
         if let Err(LogError::Io { source, .. }) = &moved_back {
-            self.notices.failed(&self.tp, Work::Copy, source);
+            self.faults.failed(&self.tp, Work::Copy, source);
         }
         // After an unclean election. The next start would take the mark that is noted for the sign of a loss.
         let is_mark_back = state.replica.high_watermark() < committed;

@@ -38,10 +38,10 @@ impl Partitions {
     fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Option<Offset> {
         let due = partition.housekeeping(clock.wall(), retention);
         if let Some(why) = partition.with_log(|log| log.poison().map(str::to_owned)).flatten() {
-            self.notices.poisoned(partition.tp(), why);
+            self.faults.poisoned(partition.tp(), why);
             self.folder.distrust();
         }
-        let undeleted = |error: &LogError| self.notices.file_failed(FileWork::Delete, error);
+        let undeleted = |error: &LogError| self.faults.file_failed(FileWork::Delete, error);
         let due = due.inspect_err(undeleted).ok()?;
         if let Some(write_back) = due.write_back {
             write_back.run();

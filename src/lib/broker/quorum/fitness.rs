@@ -40,7 +40,7 @@ fn falters(node: &Node, image: &ClusterImage) -> bool {
     let has_others = |tp: &TopicPartition| {
         image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition)).is_some_and(|now| 1 < now.replicas.len())
     };
-    node.partitions.notices().erring().iter().any(has_others) || standstill_max(node) <= node.flushes.longest()
+    node.partitions.faults().erring().iter().any(has_others) || standstill_max(node) <= node.flushes.longest()
 }
 
 /// A disk that falters serves most partitions, and these would have too few replicas in sync with two nodes out. So its node stays out only while
