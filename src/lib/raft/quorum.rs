@@ -2,6 +2,7 @@
 
 mod newcomer;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -316,12 +317,13 @@ impl<D: Disk> Quorum<D> {
         Ok(())
     }
 
-    /// The voter that would lead soonest if this leader went: heard of, and with the most of the log.
+    /// The voter that would lead soonest if this leader went: heard of, and with the most of the log. Of equals it is the next in the round of
+    /// numbers, so that two which cannot lead do not hand it back and forth.
     pub fn best_heir(&self) -> Option<BrokerId> {
         let status = self.status();
         let heirs =
             status.progress.iter().filter(|(node, progress)| **node != status.me && progress.active && status.voters.contains(node));
-        heirs.max_by_key(|(_, progress)| progress.matched).map(|(node, _)| *node)
+        heirs.max_by_key(|(node, progress)| (progress.matched, status.me < **node, Reverse(**node))).map(|(node, _)| *node)
     }
 
     /// Proposes a change of members. It holds from the moment its (empty) entry is handed out.

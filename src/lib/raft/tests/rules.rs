@@ -153,3 +153,19 @@ fn leadership_is_handed_over() {
     world.steps_until(2, "the heir leads", |world| world.leader() == Some(heir.get()));
     assert!(world.quorum(leader).transfer_to(heir).is_err());
 }
+
+#[test]
+fn leadership_that_nobody_keeps_comes_to_everybody() {
+    let (mut world, mut leader) = led(3);
+    let mut leaders = Vec::new();
+    for _ in 0..3 {
+        (0..5).for_each(|_| world.step());
+        let heir = world.quorum(leader).best_heir().expect("somebody");
+        world.quorum(leader).transfer_to(heir).expect("it leads");
+        leader = heir.get();
+        world.steps_until(2, "the heir leads", |world| world.leader() == Some(leader));
+        leaders.push(leader);
+    }
+    leaders.sort_unstable();
+    assert_eq!(leaders, [1, 2, 3]);
+}
