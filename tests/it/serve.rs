@@ -273,6 +273,21 @@ fn partitions_whose_metadata_lost_their_end_are_refused_and_stay() {
 }
 
 #[test]
+fn a_metadata_log_that_does_not_fit_its_snapshot_is_refused_without_a_panic() {
+    let folder = tempfile::tempdir().unwrap();
+    let [own, other] = ["own", "other"].map(|name| folder.path().join(name));
+    let mut node = Node::open(&own, &["--set", "metadata.log.max.record.bytes.between.snapshots=1"]);
+    ["t", "a", "b", "c"].iter().for_each(|topic| drop(ok(&node, &["topic", "create", topic], b"")));
+    node.stop();
+    let mut node = Node::open(&other, &[]);
+    ["a", "b", "c", "d", "e", "f", "t"].iter().for_each(|topic| drop(ok(&node, &["topic", "create", topic], b"")));
+    node.stop();
+    fs::copy(other.join("klog-quorum/raft.log"), own.join("klog-quorum/raft.log")).unwrap();
+    let text = refused(&["--listen", "127.0.0.1:0", "--data", own.to_str().unwrap()]);
+    assert!(text.contains("does not fit those before it") && !text.contains("panicked"), "{text}");
+}
+
+#[test]
 fn a_block_of_producer_ids_that_the_metadata_have_lost_is_not_given_again() {
     let folder = tempfile::tempdir().unwrap();
     let (data, log) = (folder.path().join("data"), folder.path().join("data/klog-quorum/raft.log"));

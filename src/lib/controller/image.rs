@@ -204,7 +204,17 @@ impl ClusterImage {
         &self.access
     }
 
-    /// Changes the image as a committed record says. It cannot fail: a record that does not fit is our own broken invariant.
+    /// Whether a record can follow those that made this image. One of another cluster's log may not.
+    pub fn fits(&self, record: &Record) -> bool {
+        match record {
+            Record::Topic { name, id } => !self.topics.contains_key(name) && !self.names.contains_key(id),
+            Record::Partition { topic, index, .. } => self.topic_by_id(*topic).is_some_and(|topic| index.get() <= topic.partitions_count()),
+            Record::RemoveTopic { id } | Record::TopicSetting { topic: id, .. } => self.names.contains_key(id),
+            _ => true,
+        }
+    }
+
+    /// Changes the image as a committed record says. It cannot fail: who reads a record asks first whether it [fits](Self::fits).
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::Cluster { id } => self.cluster_id = *id,

@@ -179,6 +179,7 @@ impl Run {
         for record in &records {
             let read = Record::decode(record.encode().into());
             assert_eq!(read.as_ref(), Ok(record));
+            assert!(self.image.fits(record), "{record:?}");
             self.image.apply(record);
         }
         for record in &records {

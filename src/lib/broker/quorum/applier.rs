@@ -58,6 +58,9 @@ pub enum ApplyError {
     /// An entry cannot be understood.
     #[error("the metadata log: {0}")]
     Record(#[from] RecordError),
+    /// An entry speaks of topics otherwise than those before it.
+    #[error("the metadata log: entry {0} does not fit those before it: put back the files of klog-quorum from one copy of this node")]
+    Misfit(u64),
     /// It is not this folder's cluster.
     #[error(transparent)]
     Metadata(#[from] MetadataError),
@@ -157,6 +160,7 @@ impl Applier {
         let records = entry::decode(entry)?;
         for record in &records {
             match record {
+                _ if !self.image.fits(record) => return Err(ApplyError::Misfit(index)),
                 Record::Cluster { id } => self.join(*id)?,
                 Record::RemoveTopic { id } if !self.opened => _ = self.removed.insert(*id),
                 _ => (),
