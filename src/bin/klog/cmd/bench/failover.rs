@@ -6,6 +6,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
 use klog::cluster::{Cluster, Home, ThrowAway, VARIABLE};
@@ -145,7 +146,8 @@ impl Place {
         let writer = self.session.wait(producer.topic(&self.topic))?;
         let (enough, told) = mpsc::channel();
         let killed = std::thread::scope(|scope| {
-            let pusher = scope.spawn(move || push(writer, rate, size, &told));
+            let pusher = std::thread::Builder::new().spawn_scoped(scope, move || push(writer, rate, size, &told));
+            let pusher = pusher.context("starting the writing thread")?;
             let mut killed = Vec::new();
             let mut all = || -> anyhow::Result<()> {
                 for number in 1..=rounds {
