@@ -158,7 +158,8 @@ fn a_controller_whose_disk_hangs_takes_no_other_node_along() {
     until("it is fenced", LONG, || (!serving(&trio, a).contains(&hung)).then_some(()));
     system.allow(&call);
     trio.comes_to(a, "t", "it is back", isr_is(&[1, 2, 3]));
-    assert!(trio.place.cluster(&format!("logs {hung}")).stdout.contains("has applied no metadata for a long time"));
+    let said = trio.place.cluster(&format!("logs {hung}")).stdout;
+    assert!(said.contains("has applied no metadata for a long time") && said.contains("applies metadata again"), "{said}");
 }
 
 /// It asks the others who leads, for its reports have had no answer: that must not count as one.

@@ -2,7 +2,7 @@
 //! partition share a sync. Must never know when one is due.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::task::JoinHandle;
 
@@ -61,9 +61,9 @@ impl Flushes {
         }))
     }
 
-    /// For how long the oldest of those that are under way has had the disk.
-    pub fn longest(&self) -> Duration {
-        self.running.began().iter().min().map_or(Duration::ZERO, Instant::elapsed)
+    /// Since when the oldest of those that are under way has had the disk.
+    pub fn oldest(&self) -> Option<Instant> {
+        self.running.began().iter().min().copied()
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) enum Notice {
     Unregistered,
     #[error("this node has applied no metadata for a long time, perhaps for a disk that hangs: the others take over while that lasts")]
     Standstill,
+    #[error("this node applies metadata again")]
+    Moving,
     #[error("node {id} at {address} and this one do not work together: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]
     Refused { id: BrokerId, address: String, why: Refused },
     #[error("the node is not ready: it waits for a majority of the voters, and for their controller to take it in{0}")]
@@ -158,6 +160,12 @@ impl Notices {
             state.unsaid.push(notice.to_string());
             self.added.notify_one();
         }
+    }
+
+    /// Tells what comes and goes, and does so slowly.
+    pub(super) fn add_again(&self, notice: &Notice) {
+        self.state().known.remove(&notice.to_string());
+        self.add(notice);
     }
 
     pub(super) fn sent_away(&self, why: Unwelcome) {

@@ -11,36 +11,66 @@ use crate::types::{BrokerId, TopicPartition};
 
 use super::super::disk::DiskState;
 use super::super::node::Node;
+use super::super::notices::Notice;
 use super::controller::Intent;
 
-/// What a node that runs on means to do. One whose disk takes nothing, or fails, can neither lead nor follow, and while it is in an ISR no write with
-/// acks=all would end: it has others lead, if there are any, and stays out until there is room again, or until it was started anew.
-pub fn intent(node: &Node) -> Intent {
-    let image = node.image();
-    let left = image.broker(node.id()).is_some_and(|broker| broker.in_controlled_shutdown);
-    let is_unfit = match node.disk.look(&node.folder, falters(node, &image)) {
-        DiskState::Good => false,
-        // Nodes report in step after a change of controller: without chance, two could leave and come back together for ever.
-        DiskState::Faltering => may_rest(&image, node.id()) && (left || fastrand::bool()),
-        DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
-    };
-    let others = || image.brokers().any(|broker| broker.id != node.id() && broker.is_active());
-    match (is_unfit, left) {
-        // Once it has begun to stop there is no way back.
-        (_, true) if node.quorum.stops.load(Ordering::Relaxed) => Intent::Leave,
-        (true, true) => Intent::Leave,
-        (true, false) if others() => Intent::Leave,
-        (false, true) => Intent::Return,
-        (_, false) => Intent::Serve,
+/// What has been seen of a node so far.
+pub struct Fitness {
+    /// The oldest sync that somebody waits for, by when it began.
+    sync: Stall<std::time::Instant>,
+    /// Where the metadata stand while the controller's are known to be further: what is applied, and the applier's step.
+    metadata: Stall<(u64, Option<u64>)>,
+    has_stood_still: bool,
+}
+
+impl Fitness {
+    /// For who looks at least every `looks_apart_max` while the process runs.
+    pub fn new(looks_apart_max: Duration) -> Fitness {
+        Fitness { sync: Stall::new(looks_apart_max), metadata: Stall::new(looks_apart_max), has_stood_still: false }
+    }
+
+    /// What a node that runs on means to do. One whose disk takes nothing, or fails, can neither lead nor follow, and while it is in an ISR no write with
+    /// acks=all would end: it has others lead, if there are any, and stays out until there is room again, or until it was started anew.
+    pub fn intent(&mut self, node: &Node) -> Intent {
+        let image = node.image();
+        let left = image.broker(node.id()).is_some_and(|broker| broker.in_controlled_shutdown);
+        let hangs = standstill_max(node) <= self.sync.look(node.flushes.oldest(), Instant::now());
+        let is_unfit = match node.disk.look(&node.folder, hangs || errs(node, &image)) {
+            DiskState::Good => false,
+            // Nodes report in step after a change of controller: without chance, two could leave and come back together for ever.
+            DiskState::Faltering => may_rest(&image, node.id()) && (left || fastrand::bool()),
+            DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+        };
+        let others = || image.brokers().any(|broker| broker.id != node.id() && broker.is_active());
+        match (is_unfit, left) {
+            // Once it has begun to stop there is no way back.
+            (_, true) if node.quorum.stops.load(Ordering::Relaxed) => Intent::Leave,
+            (true, true) => Intent::Leave,
+            (true, false) if others() => Intent::Leave,
+            (false, true) => Intent::Return,
+            (_, false) => Intent::Serve,
+        }
+    }
+
+    /// Looks again, and gives whether the metadata have not moved for too long. The operator is told when that begins and ends.
+    pub fn stands_still(&mut self, node: &Node) -> bool {
+        let applied = node.metadata.applied();
+        let is_behind = node.quorum.answered().is_some_and(|(_, index)| applied < index);
+        let place = is_behind.then(|| (applied, node.partitions.headway().current()));
+        let stands_still = standstill_max(node) <= self.metadata.look(place, Instant::now());
+        if std::mem::replace(&mut self.has_stood_still, stands_still) != stands_still {
+            node.partitions.notices().add_again(if stands_still { &Notice::Standstill } else { &Notice::Moving });
+        }
+        stands_still
     }
 }
 
-/// Whether the disk hangs, or gives errors for a partition that another node could lead.
-fn falters(node: &Node, image: &ClusterImage) -> bool {
+/// Whether the disk gives errors for a partition that another node could lead.
+fn errs(node: &Node, image: &ClusterImage) -> bool {
     let has_others = |tp: &TopicPartition| {
         image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition)).is_some_and(|now| 1 < now.replicas.len())
     };
-    node.partitions.faults().erring().iter().any(has_others) || standstill_max(node) <= node.flushes.longest()
+    node.partitions.faults().erring().iter().any(has_others)
 }
 
 /// A disk that falters serves most partitions, and these would have too few replicas in sync with two nodes out. So its node stays out only while
@@ -56,17 +86,45 @@ fn standstill_max(node: &Node) -> Duration {
     Duration::from_millis(node.settings().replica_lag_ms_max).max(STANDSTILL_MIN)
 }
 
-/// Where this node's metadata stand while the controller's are known to be further, and since when.
-#[derive(Default)]
-pub struct Lag(Option<((u64, Option<u64>), Instant)>);
+/// For how long some work has been at one place. Time in which the process stood still, and so could not work, is not in it.
+struct Stall<P> {
+    looks_apart_max: Duration,
+    /// The place, when it was last seen, and for how long it had been so then.
+    seen: Option<(P, Instant, Duration)>,
+}
 
-impl Lag {
-    /// Looks again, and gives whether they have not moved for too long.
-    pub fn stands_still(&mut self, node: &Node) -> bool {
-        let (applied, now) = (node.metadata.applied(), Instant::now());
-        let place = (applied, node.partitions.headway().current());
-        let since = self.0.filter(|(before, _)| *before == place).map_or(now, |(_, since)| since);
-        self.0 = node.quorum.answered().is_some_and(|(_, index)| applied < index).then_some((place, since));
-        self.0.is_some_and(|(_, since)| standstill_max(node) <= now - since)
+impl<P: PartialEq> Stall<P> {
+    fn new(looks_apart_max: Duration) -> Stall<P> {
+        Stall { looks_apart_max, seen: None }
+    }
+
+    /// `place` is `None` where there is no work.
+    fn look(&mut self, place: Option<P>, now: Instant) -> Duration {
+        let before = self.seen.take().filter(|(before, ..)| Some(before) == place.as_ref());
+        let awake = |at: Instant| Some(now - at).filter(|passed| *passed <= self.looks_apart_max).unwrap_or_default();
+        let lasted = before.map_or(Duration::ZERO, |(_, at, lasted)| lasted + awake(at));
+        self.seen = place.map(|place| (place, now, lasted));
+        lasted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_that_was_paused_has_no_disk_that_hangs() {
+        let (began, mut stall) = (Instant::now(), Stall::new(Duration::from_secs(10)));
+        for (second, place, lasted) in [
+            (0, Some('a'), 0),
+            (10, Some('a'), 10),
+            (70, Some('a'), 10),
+            (72, Some('a'), 12),
+            (74, Some('b'), 0),
+            (76, None, 0),
+            (78, Some('b'), 0),
+        ] {
+            assert_eq!(stall.look(place, began + Duration::from_secs(second)).as_secs(), lasted, "at {second}");
+        }
     }
 }

@@ -25,7 +25,7 @@ use super::applier;
 use super::asking::ControlError;
 use super::controller::{Beat, BeatAnswer, Intent};
 use super::driver::Ask as DriverAsk;
-use super::fitness::{Lag, intent};
+use super::fitness::Fitness;
 
 /// Where the epoch is noted under which the logs of the data folder are written.
 const EPOCH_FILE: &str = "klog-broker-epoch";
@@ -199,11 +199,11 @@ pub async fn beats(node: Arc<Node>) {
 }
 
 async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silence: &AtomicU32) {
-    let (mut seen, mut lag) = (node.metadata.watch(), Lag::default());
+    let round_max = session.max(every);
+    let (mut seen, mut fitness) = (node.metadata.watch(), Fitness::new(2 * round_max));
     while let Some(life) = node.quorum.life() {
         // It would be given partitions of which it knows nothing, and keep those that are others' by now. Silent, it is as one that is cut off.
-        if lag.stands_still(node) {
-            node.partitions.notices().add(&Notice::Standstill);
+        if fitness.stands_still(node) {
             tokio::time::sleep(AGAIN).await;
             continue;
         }
@@ -215,7 +215,7 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
         // What comes of it is seen in the image; a report that gets lost is followed by another. The way to the controller and back may take
         // longer than the interval.
         tokio::select! {
-            told = tokio::time::timeout(session.max(every), report(node, life, intent(node))) => {
+            told = tokio::time::timeout(round_max, report(node, life, fitness.intent(node))) => {
                 if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
                     *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent + every + session, index));
                     silence.fetch_sub(before, Ordering::Relaxed);
