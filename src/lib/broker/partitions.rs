@@ -510,6 +510,7 @@ impl Partitions {
             recovery_point: at(&noted.recovery),
             log_start: at(&noted.starts),
             irreplaceable_to,
+            is_replicated: topic.partition(index).is_some_and(|now| 1 < now.replicas.len()),
             committed: noted.committed(&tp),
         };
         let log = Log::open(folder, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall());

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use super::clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 use super::error::io_at;
 use super::flush::sync_segment;
+use super::open::files_of;
 use super::pieces::Pieces;
 use super::producers::Producer;
 use super::segment::{Kind, Segment};
@@ -107,6 +108,7 @@ impl CompactJob {
     fn run_each(mut self, work: &Path, mut exchange: impl FnMut(&mut Compacted) -> Result<bool, LogError>) -> Result<(), LogError> {
         let (keys, end) = self.run_keys().map_err(io_at(&*self.folder))?;
         self.end = end;
+        self.run_note()?;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
         self.sources.retain(|source| source.base < end);
         // A transaction that is open in one of these snapshots may lose its marker now: whoever went back to it would wait for that for ever.
@@ -124,6 +126,14 @@ impl CompactJob {
             sync_folder(&self.folder).and_then(|()| remove_tree(work)).map_err(io_at(&*self.folder))?;
         }
         Ok(())
+    }
+
+    /// Has the disk know how far there may be gaps, before there are any: a start would take them for a power cut's work.
+    fn run_note(&self) -> Result<(), LogError> {
+        let (before, path) = (files_of(Kind::Compacted, &self.folder)?, |to| Kind::Compacted.path(&self.folder, to));
+        let to = before.iter().copied().fold(self.end, Offset::max);
+        File::create(path(to)).and_then(|_| sync_folder(&self.folder)).map_err(io_at(path(to)))?;
+        before.into_iter().filter(|old| *old < to).try_for_each(|old| Step::Go(path(old)).take())
     }
 
     /// The last offset of each key, and how far that is known: where the memory for keys runs out, everything from there on is left for the

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::append::EPOCH_FILE;
+use super::open::METADATA_FILE;
 use super::segment::Kind;
 use super::{Log, LogError};
 use crate::os::{Appender, LogFile, is_out_of_files, sync_folder, write_back_gently};
@@ -142,8 +143,11 @@ impl Log {
             job.others.extend(begun.map(|segment| Kind::Snapshot.path(&self.folder, segment.base)));
             job.others.push(self.folder.join(EPOCH_FILE));
             job.folders.push(self.folder.to_path_buf());
-            // The log's own folder may be new.
-            job.folders.extend(self.folder.parent().filter(|_| self.synced_shape.is_none()).map(Path::to_path_buf));
+            if self.synced_shape.is_none() {
+                // The log's own folder may be new. Records without the id of their topic would pass for those of the next one with its name.
+                job.others.push(self.folder.join(METADATA_FILE));
+                job.folders.extend(self.folder.parent().map(Path::to_path_buf));
+            }
         }
         Ok(job)
     }
@@ -253,7 +257,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let mut log = open(folder.path(), &config(&[]), CLEAN);
         let (plain, own) = (batch(&[b"a"], NOW.0), log.folder.to_path_buf());
-        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.clone(), folder.path().to_owned()]));
+        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.join(METADATA_FILE), own.clone(), folder.path().to_owned()]));
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
         assert!(synced(&mut log, &plain, 1).1.contains(&own.join(EPOCH_FILE)));
         assert!(aborted(&mut log).contains(&Kind::TxnIndex.path(&own, offset(0))));

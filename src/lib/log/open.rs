@@ -9,6 +9,9 @@
 //! What is read ends at the first bytes that are no batch, and so does the log, unless that would lose whole batches of which there is no other
 //! copy ([`OpenAs::irreplaceable_to`]). Producers come from the newest snapshot and the headers behind it.
 //!
+//! A power cut may also leave a segment short, or empty, and a later one whole. A replica ends there, too, unless compaction has been there
+//! ([`Kind::Compacted`]). An only copy keeps what follows: it may have come from where nobody notes that.
+//!
 //! A segment without indexes is read whole after any end. Their lack is also all that tells of aborted transactions to be found again, and of a
 //! compaction to be ended; so until that is done a file says so ([`Kind::Reindexing`]), for the start may be cut short.
 
@@ -53,6 +56,8 @@ pub struct OpenAs {
     /// What lies below was whole when the last run ended, and no other node has it. Damage there is no crash's work: where batches follow it, the
     /// log is not cut but refused ([`LogError::Damaged`]).
     pub irreplaceable_to: Offset,
+    /// Whether the partition has other replicas.
+    pub is_replicated: bool,
     /// How far it was committed, where that is known and no power cut can have taken anything. A log that reaches this far has lost nothing, so a
     /// `log_start` behind its end is a wrong note, and counts for nothing.
     pub committed: Option<Offset>,
@@ -61,7 +66,14 @@ pub struct OpenAs {
 impl OpenAs {
     /// For a log of which nothing was noted.
     pub const fn after(shutdown: Shutdown) -> OpenAs {
-        OpenAs { shutdown, recovery_point: Offset::ZERO, log_start: Offset::ZERO, irreplaceable_to: Offset::ZERO, committed: None }
+        OpenAs {
+            shutdown,
+            recovery_point: Offset::ZERO,
+            log_start: Offset::ZERO,
+            irreplaceable_to: Offset::ZERO,
+            is_replicated: false,
+            committed: None,
+        }
     }
 }
 
@@ -73,6 +85,8 @@ struct Listing {
     has_spare: bool,
     /// From which segments on earlier starts were making indexes when they ended.
     reindexing: BTreeSet<Offset>,
+    /// How far compaction may have gone.
+    compacted_to: Offset,
     /// What an earlier run was about to delete, or had not finished.
     odd: Vec<PathBuf>,
     /// Segments of which only indexes are left over.
@@ -248,9 +262,9 @@ impl Log {
                 if has_unlisted_abort {
                     unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
                 }
-                // What follows a hole is not a log's continuation. A gap without a hole is: compaction leaves them. It goes before the hole does, for
-                // the next start would take what is left for such a gap.
-                if !last && torn_at.is_some() {
+                // What follows a hole is not a log's continuation. It goes before the hole does, for the next start might take what is left for a
+                // gap as compaction leaves them.
+                if next.is_some_and(|next| torn_at.is_some() || self.open_lacks_records(next, opened, listing)) {
                     self.open_drop_behind(i)?;
                 }
                 self.open_finish(i, from, torn_at).map_err(io_at(&*self.folder))?;
@@ -264,6 +278,12 @@ impl Log {
         }
         unlisted.map_or(Ok(()), |(first, last)| self.open_aborted(first..=last)).map_err(io_at(&*self.folder))?;
         reindexing.into_iter().try_for_each(|base| Step::Go(Kind::Reindexing.path(&self.folder, base)).take())
+    }
+
+    /// Whether a power cut has taken the end of the segment that was just read, which is followed by one that begins at `next`.
+    fn open_lacks_records(&self, next: Offset, opened: OpenAs, listing: &Listing) -> bool {
+        let explained_to = self.end.max(opened.recovery_point).max(opened.log_start).max(listing.compacted_to);
+        opened.shutdown == Shutdown::PowerLost && opened.is_replicated && explained_to < next
     }
 
     /// Whether the active segment is read from its start for want of an index. That of a short one never gets an entry.
@@ -445,14 +465,14 @@ impl Log {
     pub(super) fn rebuild_producers(&mut self, now: WallMs) -> Result<(), LogError> {
         self.verifications.clear();
         (self.producers, self.snapshot_at, self.bytes_since_snapshot) = (Producers::default(), None, 0);
-        self.open_producers(open_snapshots(&self.folder)?, now)
+        self.open_producers(files_of(Kind::Snapshot, &self.folder)?, now)
     }
 
     /// Knows no producer any more, and leaves none for the next start: the log was emptied.
     pub(super) fn forget_producers(&mut self) -> Result<(), LogError> {
         self.verifications.clear();
         (self.producers, self.snapshot_at, self.bytes_since_snapshot) = (Producers::default(), None, 0);
-        for at in open_snapshots(&self.folder)? {
+        for at in files_of(Kind::Snapshot, &self.folder)? {
             let path = Kind::Snapshot.path(&self.folder, at);
             std::fs::remove_file(&path).map_err(io_at(path))?;
         }
@@ -595,6 +615,7 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
             "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
+            "compacted" => listing.compacted_to = listing.compacted_to.max(base),
             "reindexing" => drop(listing.reindexing.insert(base)),
             _ => (),
         }
@@ -603,12 +624,12 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
     Ok(listing)
 }
 
-/// The snapshots in the folder.
-fn open_snapshots(folder: &Path) -> Result<Vec<Offset>, LogError> {
+/// The offsets for which the folder has a file of that kind.
+pub(super) fn files_of(kind: Kind, folder: &Path) -> Result<Vec<Offset>, LogError> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let name = entry.map_err(io_at(folder))?.file_name();
-        let stem = name.to_str().and_then(|name| name.strip_suffix(".snapshot")).filter(|stem| stem.len() == 20);
+        let stem = name.to_str().and_then(|name| name.strip_suffix(kind.suffix())?.strip_suffix('.')).filter(|stem| stem.len() == 20);
         found.extend(stem.and_then(|stem| stem.parse().ok()).and_then(Offset::new));
     }
     Ok(found)

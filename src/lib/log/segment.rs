@@ -25,6 +25,8 @@ pub(super) enum Kind {
     Snapshot,
     /// Empty, and klog's own: a start has begun to make indexes anew from this segment on, and those that are there may be a part of that work.
     Reindexing,
+    /// Empty, and klog's own: no compaction has gone beyond this offset, so behind it each segment ended where the next begins.
+    Compacted,
 }
 
 impl Kind {
@@ -39,6 +41,7 @@ impl Kind {
             Kind::TxnIndex => "txnindex",
             Kind::Snapshot => "snapshot",
             Kind::Reindexing => "reindexing",
+            Kind::Compacted => "compacted",
         }
     }
 

@@ -8,7 +8,7 @@ use crate::controller::{ClusterImage, Partition};
 use crate::log::{Checkpoint, FolderError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
 use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
 
-use super::super::notices::Notice;
+use super::super::notices::{Doubt, Notice};
 use super::notes::Noted;
 use super::{Partitions, PartitionsError, Wanted};
 
@@ -25,11 +25,11 @@ impl Partitions {
             sorted.missing.remove(&found.tp);
             let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
             let is_given = is_of_this_life && self.is_given(image, &found.tp);
-            if is_given && !self.may_be_outdated(wanted, &found.tp) {
-                sorted.here.insert(found.tp);
-            } else if is_given {
+            if is_given && let Some(why) = self.doubt(wanted, &found) {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
-                self.notices.add(&Notice::Outdated { folder: found.folder });
+                self.notices.add(&Notice::CopiedAnew { folder: found.folder, why });
+            } else if is_given {
+                sorted.here.insert(found.tp);
             } else if Unserved::of(&found, image, noted, removed).was_deleted() {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
@@ -44,14 +44,17 @@ impl Partitions {
         partition.is_some_and(|partition| partition.replicas.contains(&self.me))
     }
 
-    /// Whether a compacted partition is being moved here. The folder may be from before it was moved away, and nobody has kept tombstones and
-    /// markers for it in between. Where nobody leads it may be all that is left.
-    fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
-        let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
-        let is_coming = |now: &Partition| {
-            now.leader.is_some() && now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me)
-        };
-        topic.partition(tp.partition).is_some_and(is_coming) && TopicConfig::read(&wanted.layers, &topic.settings).compact
+    /// Why a folder is better copied anew from the partition's leader. Where nobody leads it may be all that is left.
+    fn doubt(&self, wanted: &Wanted<'_>, found: &FoundPartition) -> Option<Doubt> {
+        let topic = wanted.image.topic(found.tp.topic.as_str())?;
+        let is_spare = |now: &&Partition| now.leader.is_some() && !now.isr.contains(&self.me) && !now.elr.contains(&self.me);
+        let now = topic.partition(found.tp.partition).filter(is_spare)?;
+        if found.topic_id.is_none() {
+            // Epochs begin anew with each topic, so no leader would find out that the records are another's.
+            return Some(Doubt::NoId);
+        }
+        // The folder may be from before the partition was moved away, and nobody has kept tombstones and markers for it in between.
+        (now.adding.contains(&self.me) && TopicConfig::read(&wanted.layers, &topic.settings).compact).then_some(Doubt::Outdated)
     }
 
     /// Gives a folder a name that no partition has, and says so.

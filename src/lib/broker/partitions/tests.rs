@@ -283,6 +283,20 @@ fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
     }
 }
 
+/// A power cut has left the records, and not the file that says whose they are.
+#[test]
+fn a_replica_without_an_id_is_copied_anew_unless_it_may_be_the_best() {
+    let other = BrokerId::new(2).expect("not negative");
+    for (isr, leader, end) in [(vec![other], Some(other), 0), (vec![other, me()], Some(other), 5), (vec![other], None, 5)] {
+        let (folder, mut image, partitions) = filled();
+        drop(partitions);
+        std::fs::write(folder.path().join("t-0/partition.metadata"), "").expect("empties");
+        let now = controller::Partition { replicas: vec![other, me()], isr, leader, ..controller::Partition::default() };
+        image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: now.clone() });
+        assert_eq!(partition(&start(folder.path(), &image)).with_log(|log| log.end().get()), Some(end), "{now:?}");
+    }
+}
+
 /// The notes know a partition by its name alone.
 #[test]
 fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over() {

@@ -312,3 +312,36 @@ fn the_youngest_record_is_none_that_compaction_took() {
         assert_eq!(log.offset_of_max_time(log.end(), ReadFrom::Disk).expect("looks").map(|found| found.offset), Some(youngest));
     }
 }
+
+/// XFS and btrfs learn a file's length with its bytes, and write files back in any order.
+#[test]
+fn a_replica_ends_at_a_gap_that_a_power_cut_left_and_not_at_one_of_compaction() {
+    let replica = OpenAs { is_replicated: true, ..POWER };
+    for (is_compacted, opened, end) in [
+        (false, replica, 1),
+        (true, replica, 4),
+        (false, POWER, 4),
+        (false, OpenAs { is_replicated: true, ..DIED }, 4),
+        (false, OpenAs { recovery_point: offset(2), ..replica }, 4),
+        (false, OpenAs { log_start: offset(2), ..replica }, 4),
+    ] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = small(folder.path(), "compact");
+        // No two of them find room in one segment.
+        for keys in [[0, 1], [1, 2]] {
+            keys.into_iter().for_each(|key| put(&mut log, key, &[7; 900], NOW.0));
+            log.roll(NOW).expect("rolls");
+        }
+        let first = log.folder().join(format!("{:020}.log", 0));
+        let half = std::fs::metadata(&first).expect("is there").len() / 2;
+        if is_compacted {
+            compact(&mut log, |_| ());
+        }
+        drop(log);
+        if !is_compacted {
+            std::fs::File::options().write(true).open(&first).and_then(|file| file.set_len(half)).expect("cuts");
+        }
+        assert_eq!(std::fs::metadata(&first).expect("is there").len(), half);
+        assert_eq!(open(folder.path(), &small_config("delete"), opened).end(), offset(end), "{is_compacted} {opened:?}");
+    }
+}
