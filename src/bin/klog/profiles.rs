@@ -124,7 +124,10 @@ impl Profiles {
         let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
         file.sync_all()?;
-        Ok(std::fs::rename(&fresh, path)?)
+        std::fs::rename(&fresh, path)?;
+        // So that a power cut does not undo it. Not every file system can, and it is done in any case.
+        let _ = std::fs::File::open(folder).and_then(|folder| folder.sync_all());
+        Ok(())
     }
 }
 
