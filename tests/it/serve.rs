@@ -102,6 +102,16 @@ fn refused(arguments: &[&str]) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
+/// One of these numbers is that of the node's own listener for clients.
+#[test]
+fn a_socket_that_the_process_was_not_given_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    for number in 3..20 {
+        let text = refused(&["--listen", "127.0.0.1:0", "--http", &format!("fd:{number}"), "--data", folder.path().to_str().unwrap()]);
+        assert!(text.contains(&format!("fd:{number}")), "{text}");
+    }
+}
+
 #[test]
 fn a_second_process_on_the_folder_is_refused() {
     let node = Node::start();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::{AsRawFd as _, RawFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,13 +205,14 @@ impl Server {
 
     /// The same; `opened` gets the node before that waits for the others, to hear its notices meanwhile.
     pub async fn start_watched(config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
-        let (listener, address) = bind(&config.listen).await?;
+        let mut own = Vec::new();
+        let (listener, address) = bind(&config.listen, &mut own).await?;
         let internal = match &config.cluster {
-            Some(cluster) => Some(bind(&cluster.internal_listen).await?),
+            Some(cluster) => Some(bind(&cluster.internal_listen, &mut own).await?),
             None => None,
         };
         let http = match &config.http {
-            Some(at) => Some(bind(at).await?),
+            Some(at) => Some(bind(at, &mut own).await?),
             None => None,
         };
         let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
@@ -358,17 +360,20 @@ fn host_name() -> String {
     if name.is_empty() { "localhost".to_owned() } else { name.to_owned() }
 }
 
-/// Listens at an address, or takes over a socket that listens already.
-async fn bind(at: &str) -> Result<(TcpListener, SocketAddr), StartError> {
+/// Listens at an address, or takes over a socket that listens already and is none of the node's `own`, to which it is added.
+async fn bind(at: &str, own: &mut Vec<RawFd>) -> Result<(TcpListener, SocketAddr), StartError> {
     let refused = |error| StartError::Listen { address: at.to_owned(), error };
     let listener = match at.strip_prefix("fd:") {
         None => TcpListener::bind(at).await,
         Some(number) => {
-            let number = number.parse().map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "fd: takes a number"));
+            let number = number.parse().ok().filter(|number| !own.contains(number));
+            let number =
+                number.ok_or_else(|| io::Error::other("fd: takes the number of a socket that the process was started with, and each once"));
             number.and_then(inherited_listener).and_then(TcpListener::from_std)
         }
     };
     let listener = listener.map_err(refused)?;
+    own.push(listener.as_raw_fd());
     let address = listener.local_addr().map_err(refused)?;
     // Within a machine nothing is congested; on a network the operator's choice holds. A refusal costs speed alone.
     if address.ip().to_canonical().is_loopback() {
@@ -398,7 +403,7 @@ mod tests {
 
     #[tokio::test]
     async fn connections_within_the_machine_are_not_paced() {
-        let (listener, address) = bind("127.0.0.1:0").await.expect("listens");
+        let (listener, address) = bind("127.0.0.1:0", &mut Vec::new()).await.expect("listens");
         let _client = std::net::TcpStream::connect(address).expect("connects");
         let (accepted, _) = listener.accept().await.expect("accepts");
         let algorithm = getsockopt(&accepted, TcpCongestion).expect("says which");

@@ -15,7 +15,7 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "a descriptor is not negative"));
     }
     // SAFETY: the descriptor is not one that any part of this process has opened and would close: `klog serve` takes it from its own command
-    // line once, before it listens anywhere. One that is not open fails the first call below and is given back.
+    // line, and sees that it is none of its other listeners. One that is not open fails the first call below and is given back.
     #[allow(unsafe_code)]
     let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
     let listens = fcntl(&socket, FcntlArg::F_GETFD).and_then(|_| getsockopt(&socket, sockopt::AcceptConn));
