@@ -4,10 +4,12 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 
+use klog::client::{Client, ClientConfig};
+use klog::types::BrokerId;
 use serde_json::Value;
 
 use crate::cluster_local::{Did, Place, is_empty, roles};
-use crate::support::with_own_mounts;
+use crate::support::{LONG, until, with_own_mounts};
 
 /// Two clusters with the same data would have each other's records, until one of them is removed.
 #[test]
@@ -58,6 +60,33 @@ fn what_somebody_put_into_the_folder_of_a_node_stays() {
     check(1, &place.cluster("rm -y").good().stderr);
     // The name is free again.
     place.cluster("up -d -n 1 --port auto").good();
+}
+
+#[test]
+fn data_that_a_decommission_did_not_come_to_remove_go_with_the_cluster() {
+    let place = Place::new();
+    let data = place.path("elsewhere");
+    place.cluster(&format!("up -d -n 2 --port auto --data {}", data.display())).good();
+    let meta = fs::read(data.join("node-2/meta.properties")).unwrap();
+    place.ended("decommission 2 -y").good();
+    fs::create_dir(data.join("node-2")).unwrap();
+    fs::write(data.join("node-2/meta.properties"), meta).unwrap();
+    place.cluster("down").good();
+    place.cluster("rm -y").good();
+    assert!(!data.exists());
+}
+
+#[test]
+fn up_tells_of_settings_that_do_not_count_and_of_a_node_that_serves_nobody() {
+    let place = Place::new();
+    let up = place.cluster("up -d -n 2 --port auto --set log.dirs=/nowhere").good();
+    assert!(up.stderr.contains("log.dirs does not count in a local cluster"), "{up:?}");
+    // As a decommission that was killed before it could write anything down.
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let first = Client::connect(ClientConfig::new(up.stdout.split(',').next().unwrap())).await.unwrap();
+        first.admin().unregister_broker(BrokerId::new(2).unwrap()).await.unwrap();
+    });
+    until("it is told", LONG, || place.cluster("up -d").good().stderr.contains("node 2 runs, and does not answer").then_some(()));
 }
 
 /// It is more likely named by mistake than meant for a node.

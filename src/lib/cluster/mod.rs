@@ -258,6 +258,10 @@ impl Cluster {
         self.state.nodes.iter().try_for_each(start::data_is_free)?;
         // Data that an older state knew of lie beside it.
         let here = recover::data_in(self.home.folder()).into_iter().map(|id| self.home.folder().join(format!("node-{id}")));
+        // A decommission that was broken off has left those of a node that the state has no more.
+        let folder = self.state.data_folder().unwrap_or(self.home.folder());
+        let gone = recover::data_in(folder).into_iter().filter(|id| id.get() <= self.state.last_id);
+        let here = here.chain(gone.map(|id| folder.join(format!("node-{id}"))));
         // Older versions let another cluster have the same data.
         let is_shared = |data: &PathBuf| data.parent().is_some_and(|folder| recover::owner_of(folder, &self.home).is_some());
         for data in self.state.nodes.iter().map(|node| node.data.clone()).chain(here).filter(|data| !is_shared(data)) {

@@ -92,6 +92,19 @@ fn settings(matches: &ArgMatches, mut settings: BTreeMap<String, String>) -> Res
     Ok(settings)
 }
 
+/// Says which settings are of no use, for the launcher chooses these things for each node.
+fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
+    let all = || plan.nodes.iter().flatten().map(|node| &node.settings).chain([&plan.settings]);
+    for (keys, instead) in [
+        (&["node.id", "broker.id", "controller.quorum.voters"][..], "nodes are numbered from 1, or as in the file of klog cluster up -f"),
+        (&["log.dirs", "log.dir"], "klog cluster up --data DIR says where the data are"),
+    ] {
+        for key in keys.iter().filter(|key| all().any(|settings| settings.contains_key(**key))) {
+            talk.warn(format!("{key} does not count in a local cluster: {instead}"));
+        }
+    }
+}
+
 /// Waits for something that a signal ends early, and then undoes itself; shows that it waits when it takes long.
 pub async fn interruptible<T>(talk: Talk, what: &str, work: impl Future<Output = Result<T, ClusterError>>) -> anyhow::Result<T> {
     interruptible_by(&mut Ends::new()?, talk, what, work).await

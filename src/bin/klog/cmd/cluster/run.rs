@@ -19,6 +19,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let away = ThrowAway::new().map_err(failure)?;
     let plan = away.plan(program()?, nodes, settings(matches, BTreeMap::new())?);
+    super::tell_overruled(&plan, talk);
     let ended = runtime()?.block_on(run_command(&plan, &words, talk))?;
     drop(away);
     match ended.code {

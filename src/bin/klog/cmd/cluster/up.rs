@@ -15,7 +15,7 @@ use klog::config::{self, ConfigError, Scope};
 use serde_json::json;
 
 use super::run::{how, last_words};
-use super::{count, failure, interruptible_by, nodes, program, runtime, settings, status, unless_kept};
+use super::{count, failure, interruptible_by, nodes, program, runtime, settings, status, tell_overruled, unless_kept};
 use crate::advice;
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
@@ -34,6 +34,7 @@ const SAID_MAX: usize = 5;
 /// Brings the cluster up.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let plan = plan(matches)?;
+    tell_overruled(&plan, talk);
     let detach = matches.get_flag("detach");
     runtime()?.block_on(async {
         let mut ends = Ends::new()?;
@@ -50,6 +51,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
         if all_run && matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
             tell_leaderless(&state, talk).await;
+        }
+        if all_run && matches!(up.came, Came::Already { .. }) {
+            tell_silent(&state, talk).await;
         }
         if all_run && !plan.topics.is_empty() {
             tell_differences(&state, &plan.topics, talk).await;
@@ -160,6 +164,13 @@ async fn tell_leaderless(state: &ClusterState, talk: Talk) {
             "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
             count_of(partitions.offline_count as u64, "partition")
         ));
+    }
+}
+
+/// That a process runs does not say that it serves.
+async fn tell_silent(state: &ClusterState, talk: Talk) {
+    for id in Status::of(state).await.nodes.iter().filter(|node| node.answers == Some(false)).map(|node| node.node.id()) {
+        talk.warn(format!("node {id} runs, and does not answer: klog cluster logs {id} may say why"));
     }
 }
 
