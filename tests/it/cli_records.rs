@@ -143,12 +143,16 @@ fn a_group_goes_on_where_its_reader_stopped() {
 #[test]
 fn failures_say_what_to_do() {
     let node = Node::start_with(&["--set", "auto.create.topics.enable=false"]);
+    ok(&node, &["topic", "create", "there"], b"");
     let long = "x".repeat(40_000);
     for (arguments, status, told) in [
         (&["consume", "nothing", "-e"][..], 1, "topic 'nothing' does not exist"),
         (&["group", "describe", &long], 1, "32767 bytes"),
         (&["topic", "list", "-X", &format!("client.id={long}")], 2, "32767 bytes"),
-        (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 or more"),
+        (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 to 4294967295"),
+        (&["consume", "t", "--timeout", "9999999999d"], 2, "--timeout 9999999999d: not a duration, or one out of range"),
+        (&["topic", "copy", "there", "u", "--txn", ""], 2, "at least one character"),
+        (&["consume", "there", "-g", "g", "-X", "session.timeout.ms=1"], 1, "group.min.session.timeout.ms"),
         (&["produce", "nothing"], 1, "--create makes it"),
         (&["consume", "t", "-p", "0-200000"], 2, "no more than 100000 partitions"),
         (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "inside of %h"),

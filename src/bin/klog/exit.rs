@@ -262,6 +262,10 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::GroupIdNotFound, "klog group list shows what there is"),
         (ErrorCode::GroupSubscribedToTopic, "its members have to stop first"),
         (
+            ErrorCode::InvalidSessionTimeout,
+            "the broker's group.min.session.timeout.ms and group.max.session.timeout.ms are the limits of -X session.timeout.ms=MS",
+        ),
+        (
             ErrorCode::InvalidTransactionTimeout,
             "the broker's transaction.max.timeout.ms is the limit: -X transaction.timeout.ms=MS asks for less",
         ),

@@ -1,12 +1,14 @@
 //! What was typed behind a flag, as what it means to any verb. Must never know a cluster.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::types::{BrokerId, limits};
 use regex::Regex;
 
 use crate::exit::Failure;
+use crate::text::time::parse_duration;
 
 /// The plain arguments or repeated flag of this name.
 pub fn texts<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {
@@ -33,6 +35,20 @@ pub fn text<'a>(matches: &'a ArgMatches, name: &str) -> Option<&'a str> {
 pub fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, Failure> {
     let parse = |text: &str| text.parse().map_err(|_| Failure::usage(format!("--{name} {text}: not a whole number, or one out of range")));
     text(matches, name).map(parse).transpose()
+}
+
+/// A flag's value as a duration.
+pub fn duration(matches: &ArgMatches, name: &str) -> Result<Option<Duration>, Failure> {
+    let refused = |text| Failure::usage(format!("--{name} {text}: not a duration, or one out of range")).hint("10s, 2m, 500ms");
+    text(matches, name).map(|text| parse_duration(text).ok_or_else(|| refused(text))).transpose()
+}
+
+/// The value of `--txn`.
+pub fn transactional_id(matches: &ArgMatches) -> Result<Option<&str>, Failure> {
+    match text(matches, "txn") {
+        Some("") => Err(Failure::usage("--txn: a transactional id has at least one character")),
+        id => Ok(id),
+    }
 }
 
 /// `0,1,5-7`: partitions, `None` where the flag is not given.

@@ -54,7 +54,7 @@ impl ClientConfig {
     }
 }
 
-const MS: &str = "milliseconds, 0 or more";
+const MS: &str = "milliseconds, 0 to 4294967295";
 const BYTES: &str = "bytes, 1 to 2147483647";
 const NAME: &str = "a name of up to 32767 bytes";
 const PASSWORD: &str = "a password";
@@ -209,7 +209,7 @@ pub const PROPERTIES: &[Property] = &[
     Property { key: "max.partition.fetch.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.partition_bytes_max, bytes(v)) },
     Property {
         key: "max.poll.interval.ms",
-        expects: "milliseconds, 1 or more",
+        expects: "milliseconds, 1 to 4294967295",
         apply: |c, v| put(&mut c.consumer.poll_interval_max, ms(v).filter(|ms| !ms.is_zero())),
     },
     Property { key: "max.request.size", expects: BYTES, apply: |c, v| put(&mut c.producer.request_bytes_max, size(v)) },
@@ -229,13 +229,13 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "queued.max.messages.kbytes",
-        expects: "KiB, 1 or more",
+        expects: "KiB, 1 to 2147483647",
         apply: |c, v| put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024))),
     },
     Property { key: "reconnect.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff_max, ms(v)) },
     Property { key: "reconnect.backoff.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff, ms(v)) },
     Property { key: "request.timeout.ms", expects: MS, apply: |c, v| put(&mut c.request_timeout, ms(v)) },
-    Property { key: "retries", expects: "a count, 0 or more", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
+    Property { key: "retries", expects: "a count, 0 to 4294967295", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
     Property { key: "retry.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff_max, ms(v)) },
     Property { key: "retry.backoff.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff, ms(v)) },
     Property {

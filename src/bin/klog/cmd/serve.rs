@@ -309,7 +309,7 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
     match name {
         "node-id" => {
             config.node_id =
-                value.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{value}' is no node id: it is 0 or more"))?;
+                value.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{value}' is no node id: it is 0 to 2147483647"))?;
         }
         "listen" => {
             config.listen = listening(value)?;

@@ -7,8 +7,6 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned};
 use klog::types::WallMs;
 
-use crate::exit::Failure;
-
 /// The digits of epoch seconds from 1973 to 2286. As milliseconds they would be days of early 1970, which nobody means.
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
 /// The digits of a date such as `20261218`.
@@ -69,14 +67,13 @@ pub fn show_time(ms: i64) -> String {
 }
 
 /// `10s`, `1m30s`, or a plain number of seconds.
-pub fn parse_duration(text: &str) -> Result<Duration, Failure> {
-    let refused = || Failure::usage(format!("'{text}' is not a duration")).hint("10s, 2m, 500ms");
+pub fn parse_duration(text: &str) -> Option<Duration> {
     if let Ok(seconds) = text.parse::<u32>() {
-        return Ok(Duration::from_secs(u64::from(seconds)));
+        return Some(Duration::from_secs(u64::from(seconds)));
     }
-    let span: Span = text.parse().map_err(|_| refused())?;
+    let span: Span = text.parse().ok()?;
     let days = jiff::SpanRelativeTo::days_are_24_hours();
-    span.to_duration(days).ok().and_then(|span| Duration::try_from(span).ok()).ok_or_else(refused)
+    span.to_duration(days).ok().and_then(|span| Duration::try_from(span).ok())
 }
 
 #[cfg(test)]
@@ -125,7 +122,7 @@ mod tests {
             assert_eq!(parse_duration(text).unwrap(), Duration::from_millis(ms), "{text}");
         }
         for text in ["", "x", "-1s"] {
-            assert!(parse_duration(text).is_err(), "{text}");
+            assert!(parse_duration(text).is_none(), "{text}");
         }
     }
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::ArgMatches;
 
 use crate::exit::Failure;
-use crate::flags::{names, number, partitions, text, texts};
+use crate::flags::{duration, names, number, partitions, text, texts};
 use crate::text::escape::unescape;
 use crate::text::format::Format;
 use crate::text::grep::Grep;
 use crate::text::offsets::{Edge, Range, parse_range};
-use crate::text::time::{now_ms, parse_duration};
+use crate::text::time::now_ms;
 
 /// All of it.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Options {
             count,
             look: look(matches, json)?,
             grep: texts(matches, "grep").into_iter().map(Grep::parse).collect::<Result<_, _>>()?,
-            timeout: text(matches, "timeout").map(parse_duration).transpose()?,
+            timeout: duration(matches, "timeout")?,
             tail: tail(matches)?,
             by_time: text(matches, "order") == Some("time"),
             control: matches.get_flag("control"),

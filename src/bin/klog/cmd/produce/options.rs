@@ -10,7 +10,7 @@ use klog::client::ClientError;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use crate::exit::Failure;
-use crate::flags::{number, text, texts};
+use crate::flags::{number, text, texts, transactional_id};
 use crate::output;
 use crate::text::escape::unescape;
 use crate::text::format::Format;
@@ -147,15 +147,12 @@ impl Options {
 
 fn txn(matches: &ArgMatches) -> Result<Option<Txn>, Failure> {
     let every: Option<u64> = number(matches, "txn-every")?;
-    let Some(id) = text(matches, "txn") else {
+    let Some(id) = transactional_id(matches)? else {
         return match every {
             Some(_) => Err(Failure::usage("--txn-every needs a transactional id").hint("--txn ID gives it")),
             None => Ok(None),
         };
     };
-    if id.is_empty() {
-        return Err(Failure::usage("--txn: a transactional id has at least one character"));
-    }
     if every == Some(0) {
         return Err(Failure::usage("--txn-every 0 would commit nothing"));
     }

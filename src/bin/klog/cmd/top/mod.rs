@@ -19,11 +19,10 @@ use tokio::task::JoinSet;
 
 use super::topic::{Missing, find};
 use crate::exit::{FAILED, Failure, Silent};
-use crate::flags::{patterns, text, texts};
+use crate::flags::{duration, patterns, texts};
 use crate::output::Talk;
 use crate::session::{self, Session};
 use crate::signals::{self, Stop};
-use crate::text::time::parse_duration;
 
 use keys::Act;
 use look::{Looker, Wanted};
@@ -39,7 +38,7 @@ const PATIENCE: &[(&str, &str)] =
 
 /// Watches, or shows one snapshot.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let interval = text(matches, "interval").map(parse_duration).transpose()?.unwrap_or(INTERVAL);
+    let interval = duration(matches, "interval")?.unwrap_or(INTERVAL);
     if interval < INTERVAL_MIN {
         return Err(Failure::usage(format!("--interval: at least {INTERVAL_MIN:?}")).into());
     }

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
-use crate::flags::{number, property, setting, text, texts};
+use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
 use crate::report::{count_of, size_of};
 use crate::session::{self, Session};
@@ -49,7 +49,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let written = if matches.get_flag("no-records") { Ends::default() } else { Ends::read(&session, &tps)?.whole()? };
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
-    let txn = text(matches, "txn");
+    let txn = transactional_id(matches)?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);

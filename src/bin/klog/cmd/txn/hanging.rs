@@ -9,11 +9,11 @@ use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::topic::{self, Missing};
-use crate::flags::{partitions, text};
+use crate::flags::{duration, partitions};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
-use crate::text::time::{now_ms, parse_duration, show_time};
+use crate::text::time::{now_ms, show_time};
 
 /// The longest that a transaction may be open, unless brokers were told otherwise (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(900);
@@ -41,7 +41,7 @@ pub fn producers(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Finds hanging transactions.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let silent_for = text(matches, "longer-than").map(parse_duration).transpose()?.unwrap_or(TRANSACTION_MAX);
+    let silent_for = duration(matches, "longer-than")?.unwrap_or(TRANSACTION_MAX);
     let session = Session::open(matches, talk)?;
     // A transaction of positions can hang too.
     let (tps, missing) = chosen(&session, matches, true)?;

@@ -8,11 +8,10 @@ use serde_json::json;
 use super::{open_for, show_duration};
 use crate::cmd::topic::Missing;
 use crate::exit::Failure;
-use crate::flags::{names, patterns, text, texts};
+use crate::flags::{duration, names, patterns, texts};
 use crate::output::Talk;
 use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;
-use crate::text::time::parse_duration;
 
 /// Lists transactional ids.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -23,7 +22,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let filter = TransactionFilter {
         states: texts(matches, "state").into_iter().map(str::to_owned).collect(),
         producer_ids: texts(matches, "producer-id").into_iter().map(producer).collect::<Result<_, _>>()?,
-        open_longer_than: text(matches, "longer-than").map(parse_duration).transpose()?,
+        open_longer_than: duration(matches, "longer-than")?,
     };
     let session = Session::open(matches, talk)?;
     let (found, missing) = find(&session, matches, &filter)?;

@@ -12,11 +12,10 @@ use serde_json::{Value, json};
 
 use super::{find, lacking};
 use crate::exit::Failure;
-use crate::flags::{self, assignment, number, text, texts};
+use crate::flags::{self, assignment, duration, number, text, texts};
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;
-use crate::text::time::parse_duration;
 use plan::{Place, Places, Present};
 
 /// How long a move is waited for where nothing else is said.
@@ -49,7 +48,7 @@ enum Wish {
 /// Shows what is moving, or moves.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let wish = wish(matches)?;
-    let wait = text(matches, "timeout").map(parse_duration).transpose()?.unwrap_or(WAIT_MAX);
+    let wait = duration(matches, "timeout")?.unwrap_or(WAIT_MAX);
     let partitions = flags::partitions(matches, "partitions")?;
     if texts(matches, "topic").is_empty() && !matches!(wish, Wish::Show) {
         return Err(Failure::usage("no topic was given").hint("klog topic replicas TOPIC -r N").into());
