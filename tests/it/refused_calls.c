@@ -1,5 +1,6 @@
 /* Preloaded into nodes: each call below fails for as long as FOLDER has a file of its name, with the errno that is that file's length. With
-   EINPROGRESS it hangs instead. A name that ends in a dot and a process's number is for that process alone. */
+   EINPROGRESS it hangs instead, with EALREADY it takes a tenth of a second. A name that ends in a dot and a process's number is for that
+   process alone. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -19,7 +20,9 @@ static int noted(const char *path) {
 static int refusal(const char *path) {
     int number;
     while ((number = noted(path)) == EINPROGRESS) usleep(10000);
-    return number;
+    if (number != EALREADY) return number;
+    usleep(100000);
+    return 0;
 }
 
 #define REFUSAL(call) refusal(FOLDER "/" #call)
@@ -29,6 +32,7 @@ static int refusal(const char *path) {
 ssize_t sendfile64(int to, int from, off64_t *at, size_t len) { UNLESS(REFUSAL(sendfile64), REAL(sendfile64)(to, from, at, len)); }
 ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t at) { UNLESS(REFUSAL(pwritev), REAL(pwritev)(fd, parts, count, at)); }
 int mkdir(const char *path, mode_t mode) { UNLESS(REFUSAL(mkdir), REAL(mkdir)(path, mode)); }
+int rename(const char *from, const char *to) { UNLESS(REFUSAL(rename), REAL(rename)(from, to)); }
 int fdatasync(int fd) { UNLESS(REFUSAL(fdatasync), REAL(fdatasync)(fd)); }
 int syncfs(int fd) { UNLESS(REFUSAL(syncfs), REAL(syncfs)(fd)); }
 int unlink(const char *path) { UNLESS(REFUSAL(unlink), REAL(unlink)(path)); }

@@ -15,6 +15,8 @@ use crate::support::{LONG, Node, until};
 
 /// A call that is refused with this does not return until it is allowed.
 const HANGS: Errno = Errno::EINPROGRESS;
+/// With this one it succeeds after a tenth of a second.
+const IS_SLOW: Errno = Errno::EALREADY;
 
 /// A data folder, and the files that say which calls fail.
 struct System(tempfile::TempDir);
@@ -34,9 +36,18 @@ impl System {
 
     /// Three nodes whose disks may hang for three seconds.
     fn start_trio(&self, session_ms: u32) -> Trio {
+        self.start_trio_with(session_ms, &[])
+    }
+
+    fn start_trio_with(&self, session_ms: u32, variables: &[(&str, &str)]) -> Trio {
         let place = Place::new();
         let mut up = place.command(&["cluster", "up", "-d", "--port", "auto", "--set", "replica.lag.time.max.ms=3000", "--set"]);
-        let up = up.arg(format!("broker.session.timeout.ms={session_ms}")).env("LD_PRELOAD", self.library()).output().unwrap();
+        let up = up
+            .arg(format!("broker.session.timeout.ms={session_ms}"))
+            .envs(variables.iter().copied())
+            .env("LD_PRELOAD", self.library())
+            .output()
+            .unwrap();
         assert!(up.status.success(), "{up:?}");
         Trio::of_place(place)
     }
@@ -228,4 +239,38 @@ fn errors_take_no_node_out_where_that_helps_nobody_and_never_a_second_one() {
     until("a second has passed", LONG, || (refusal_by(b, "of-b") != ErrorCode::None && 1 <= began.elapsed().as_secs()).then_some(()));
     assert!(!has_faltered(c));
     assert!(2 <= trio.comes_to(c, "other", "it is there", |_| true).isr_nodes.len());
+}
+
+/// Has a verb work on many partitions of a slow disk for longer than a session, while the leader of `t` is to take records.
+fn holds_up_no_other(trio: &Trio, verb: &mut Command) {
+    let (mut working, mut to) = (verb.spawn().unwrap(), trio.raw(1));
+    let ended = until("it has ended", LONG, || {
+        assert_eq!(produce(&mut to, "t", 1, b"a"), ErrorCode::None);
+        working.try_wait().unwrap()
+    });
+    assert!(ended.success());
+}
+
+#[test]
+fn a_topic_that_takes_long_to_make_holds_up_no_other() {
+    let system = System::new();
+    let trio = system.start_trio(4_000);
+    trio.create("t", &[1, 2, 3], &[]);
+    system.refuse("mkdir", IS_SLOW);
+    // Each core makes some of them.
+    let count = 80 * std::thread::available_parallelism().unwrap().get().min(8);
+    holds_up_no_other(&trio, &mut trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", &count.to_string()]));
+}
+
+/// Each makes its file of leader epochs then.
+#[test]
+fn the_first_records_of_many_partitions_hold_up_no_other() {
+    let system = System::new();
+    let trio = system.start_trio_with(4_000, &[("TOKIO_WORKER_THREADS", "1")]);
+    trio.create("t", &[1, 2, 3], &[]);
+    assert!(trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).status().unwrap().success());
+    let lines = trio.place.path("lines");
+    fs::write(&lines, (0..1_000).map(|key| format!("{key}:a\n")).collect::<String>()).unwrap();
+    system.refuse("rename", IS_SLOW);
+    holds_up_no_other(&trio, trio.place.command(&["produce", "wide", "-K:", "-l"]).arg(lines));
 }

@@ -56,7 +56,7 @@ const OUT_BYTES_MAX: usize = 256 << 10;
 const WAITING_MAX: usize = 128;
 /// A connection that has had to wait for nothing for so long lets others have its thread. One that waits now and then must not: after that the
 /// runtime has one thread hear of what comes and another one read it, at an eighth more CPU.
-const SHARE_THREAD_AFTER: Duration = Duration::from_millis(20);
+pub const SHARE_THREAD_AFTER: Duration = Duration::from_millis(20);
 /// A connection silent for so long gives back its buffers.
 const RELEASE_AFTER: Duration = Duration::from_secs(1);
 

@@ -334,7 +334,8 @@ impl Partitions {
     fn end_earlier_lives(&self, changed: &[Changed<'_>], old: &Table) {
         let earlier = changed.iter().filter_map(|changed| old.topic(changed.topic.name.as_str()).filter(|old| old.id != changed.topic.id));
         let earlier = earlier.inspect(|topic| self.notes.deleted(&topic.name));
-        let logs = earlier.flat_map(|topic| topic.partitions.iter().flatten()).filter_map(|partition| partition.take_log());
+        let partitions = earlier.flat_map(|topic| topic.partitions.iter().flatten()).inspect(|_| self.headway.step());
+        let logs = partitions.filter_map(|partition| partition.take_log());
         // A folder that stays is found by its topic's id when its name is needed, and by the next start.
         self.remove_later(logs.filter_map(|log| log.delete().ok()));
     }

@@ -38,6 +38,8 @@ const ADDING_VERSION: i16 = 12;
 const IN_PLACE_BYTES_MAX: usize = 4 << 20;
 /// How long a request may go on to unpack there.
 const IN_PLACE_MS_MAX: u64 = 10;
+/// How long it may keep that thread at all. A partition's first batch in an epoch makes files, and a request may have thousands of those.
+const UNBROKEN_MS_MAX: u64 = 100;
 
 /// Where the answer for a partition stands in the response.
 #[derive(Clone, Copy)]
@@ -46,7 +48,7 @@ struct Place {
     partition: usize,
 }
 
-/// A batch that takes long to check: that is done on another thread.
+/// A batch that takes long to check, or whose request has taken long: it is checked on another thread, and others run meanwhile.
 struct Costly {
     place: Place,
     on: Arc<Partition>,
@@ -237,6 +239,8 @@ async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progre
         valid
     };
     let valid = cx.node.costly.run(check).await;
+    // That may have been done before it was waited for.
+    tokio::task::yield_now().await;
     Box::new(move |turn| {
         let (name, topic_id) = progress.topic_at(place);
         let named_as = (name.as_str(), topic_id, on.tp().partition.get());
@@ -354,6 +358,9 @@ fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<T
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
     let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
+    if UNBROKEN_MS_MAX <= tick.ms_since(terms.began) {
+        return Err(NotWritten::Costly(Arc::clone(partition), records.clone()));
+    }
     let work_bytes_max = if tick.ms_since(terms.began) < IN_PLACE_MS_MAX { IN_PLACE_BYTES_MAX } else { 0 };
     let valid = validate_within(records, &rules_in(version, &partition.rules()), now, work_bytes_max);
     let batch =

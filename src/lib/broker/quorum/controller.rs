@@ -2,7 +2,8 @@
 //! that waited as one entry, and answers when that entry is applied here. It fences nodes that are dead or silent.
 //! Owns when the controller is asked, never what it decides.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ const MEMBERS_EVERY_MS: u64 = 500;
 const NEW_VOTERS_AWAITED_MS: u64 = 300_000;
 /// How long a refused proposal rests before it is tried again, in milliseconds.
 const PROPOSE_AGAIN_MS: u64 = 25;
+/// How often nodes' reports are looked for while an entry is applied.
+const BEATS_MEANWHILE_EVERY: Duration = Duration::from_millis(100);
 
 /// Something asked of the controller on this node.
 pub enum Ask {
@@ -114,28 +117,47 @@ impl Answer {
     }
 }
 
+/// What is asked of the controller, in order.
+struct Asks {
+    /// Those that were taken out of the queue before their turn.
+    early: VecDeque<Ask>,
+    queue: mpsc::Receiver<Ask>,
+}
+
+impl Asks {
+    /// Nothing where nobody can ask any more.
+    async fn next(&mut self) -> Option<Ask> {
+        match self.early.pop_front() {
+            None => self.queue.recv().await,
+            early => early,
+        }
+    }
+
+    fn next_now(&mut self) -> Option<Ask> {
+        self.early.pop_front().or_else(|| self.queue.try_recv().ok())
+    }
+}
+
 /// Serves until nobody can ask any more.
-pub async fn run(node: Arc<Node>, mut queue: mpsc::Receiver<Ask>) {
-    let mut early = None;
+pub async fn run(node: Arc<Node>, queue: mpsc::Receiver<Ask>) {
+    let mut asks = Asks { early: VecDeque::new(), queue };
     loop {
         let role = node.quorum.roles.role();
         if role.i_lead {
             let leases = Leases::new(node.settings().broker_session_ms);
             let awaits_until = node.clock.tick().plus_ms(NEW_VOTERS_AWAITED_MS);
             let term = Term { node: &node, role, leases, leaving: BTreeSet::new(), awaits_until };
-            if term.serve(early.take(), &mut queue).await.is_none() {
+            if term.serve(&mut asks).await.is_none() {
                 return;
             }
             continue;
         }
-        if let Some(ask) = early.take() {
-            refuse(ask);
-        }
+        asks.early.drain(..).for_each(refuse);
         tokio::select! {
             _ = node.quorum.roles.changed_from(role) => (),
             // Race: the role may have changed since it was looked at, and whoever asks may have seen that: then it is not refused.
-            ask = queue.recv() => match ask {
-                Some(ask) => early = Some(ask),
+            ask = asks.queue.recv() => match ask {
+                Some(ask) => asks.early.push_back(ask),
                 None => return,
             },
         }
@@ -162,7 +184,7 @@ struct Term<'a> {
 
 impl Term<'_> {
     /// Serves until the term ends; nothing where nobody can ask any more.
-    async fn serve(mut self, mut early: Option<Ask>, queue: &mut mpsc::Receiver<Ask>) -> Option<()> {
+    async fn serve(mut self, asks: &mut Asks) -> Option<()> {
         let settings = self.node.settings();
         let mut reach = self.node.peers.reach();
         // Who died before this term began has to be fenced too.
@@ -175,20 +197,16 @@ impl Term<'_> {
         loop {
             let wake = self.leases.next_deadline().unwrap_or(members_at).min(members_at).min(balance_at).max(now);
             let mut batch = Vec::new();
-            if let Some(ask) = early.take() {
-                self.take(ask, &mut batch);
-            }
             tokio::select! {
-                () = std::future::ready(()), if !batch.is_empty() => (),
                 _ = self.node.quorum.roles.changed_from(self.role) => return Some(()),
                 changed = reach.changed() => changed.ok()?,
                 // On the way from one voter to three there are two, and then each death is the end.
                 () = self.node.quorum.roles.members_changed_from(&members) => members_at = now,
                 () = tokio::time::sleep(Duration::from_millis(wake.ms_since(now))) => (),
-                ask = queue.recv() => self.take(ask?, &mut batch),
+                ask = asks.next() => self.take(ask?, &mut batch),
             }
             while batch.len() < limits::CONTROLLER_BATCH_MAX
-                && let Ok(ask) = queue.try_recv()
+                && let Some(ask) = asks.next_now()
             {
                 self.take(ask, &mut batch);
             }
@@ -203,7 +221,7 @@ impl Term<'_> {
                 }
             }
             if !batch.is_empty() || self.node.image().cluster_id() == Uuid::ZERO {
-                self.commit(batch).await;
+                self.commit(batch, asks).await;
                 members_at = now;
             }
             self.watch_again(silent);
@@ -342,7 +360,7 @@ impl Term<'_> {
         members.voters.len() == 1 && members.learners.is_empty() && image.brokers().all(|broker| broker.id == self.node.id())
     }
 
-    async fn commit(&self, batch: Vec<Waiting>) {
+    async fn commit(&mut self, batch: Vec<Waiting>, asks: &mut Asks) {
         let refuse = |batch: Vec<Waiting>, error: &dyn Fn() -> ControlError| {
             batch.into_iter().for_each(|waiting| waiting.answer.refuse(error()));
         };
@@ -368,13 +386,39 @@ impl Term<'_> {
                 }
                 Err(_) => return refuse(batch, &|| ControlError::Stopping),
             }
-            let mut seen = self.node.metadata.watch();
+            let (node, role, mut seen) = (self.node, self.role, self.node.metadata.watch());
             tokio::select! {
                 // While this node leads without a break, what it proposed is what stands there.
                 reached = seen.wait_for(|seen| index <= seen.index) => if reached.is_err() { return },
-                _ = self.node.quorum.roles.changed_from(self.role) => return refuse(batch, &|| ControlError::Lost),
+                _ = node.quorum.roles.changed_from(role) => return refuse(batch, &|| ControlError::Lost),
+                never = self.take_beats_meanwhile(asks, index) => match never {},
             }
             return self.answer(batch, replies, index);
+        }
+    }
+
+    /// Answers the reports that ask for nothing while the entry at `index` is applied: thousands of folders may take longer than a session, and
+    /// all nodes would think themselves cut off. Only as long as that gets on, though. A node whose disk hangs may be the controller no more.
+    async fn take_beats_meanwhile(&mut self, asks: &mut Asks, index: u64) -> Infallible {
+        let mut before = None;
+        loop {
+            tokio::time::sleep(BEATS_MEANWHILE_EVERY).await;
+            let step = self.node.partitions.headway().current();
+            let gets_on = std::mem::replace(&mut before, step) != step && step.is_some();
+            let image = self.node.image();
+            let serves = |life: BrokerLife| image.broker(life.broker).is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch);
+            while gets_on
+                && asks.early.len() < limits::CONTROLLER_ASKS_MAX
+                && let Ok(ask) = asks.queue.try_recv()
+            {
+                match ask {
+                    Ask::Beat { beat, reply } if beat.intent == Intent::Serve && serves(beat.life) => {
+                        self.leases.heard(self.now(), beat.life);
+                        let _ = reply.send(Ok(BeatAnswer::Known { fenced: false, index }));
+                    }
+                    later => asks.early.push_back(later),
+                }
+            }
         }
     }
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -18,6 +18,7 @@ use crate::wire::api::k02_list_offsets as k02;
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
 
+use super::super::connection::SHARE_THREAD_AFTER;
 use super::super::node::Node;
 use super::super::partition::{Copied, CopyError, Heard, Partition};
 use super::session::{Asked, Key, Limits, Session, one_off};
@@ -273,9 +274,14 @@ impl Fetcher {
     }
 
     async fn take_answers(&mut self, response: FetchResponse, asked: &BTreeMap<Key, Asked>) {
-        let (mut note_recovery, mut note_start) = (false, false);
+        let (mut note_recovery, mut note_start, mut began) = (false, false, Instant::now());
         for topic in response.responses {
             for answer in topic.partitions {
+                // Each may make files, and there is a task like this for each leader: with all threads taken no heartbeat would pass.
+                if SHARE_THREAD_AFTER <= began.elapsed() {
+                    tokio::task::yield_now().await;
+                    began = Instant::now();
+                }
                 let Some(key) = key(topic.topic_id, answer.partition_index) else { continue };
                 let (Some(asked), Some(followed)) = (asked.get(&key), self.followed.get(&key)) else { continue };
                 self.note_taken(&followed.partition, &answer);
