@@ -69,11 +69,13 @@ fn data_that_a_decommission_did_not_come_to_remove_go_with_the_cluster() {
     place.cluster(&format!("up -d -n 2 --port auto --data {}", data.display())).good();
     let meta = fs::read(data.join("node-2/meta.properties")).unwrap();
     place.ended("decommission 2 -y").good();
-    fs::create_dir(data.join("node-2")).unwrap();
-    fs::write(data.join("node-2/meta.properties"), meta).unwrap();
+    for (name, meta) in [("node-2", &meta[..]), ("node-0", b"node.id=0\ncluster.id=another\n")] {
+        fs::create_dir(data.join(name)).unwrap();
+        fs::write(data.join(name).join("meta.properties"), meta).unwrap();
+    }
     place.cluster("down").good();
     place.cluster("rm -y").good();
-    assert!(!data.exists());
+    assert_eq!(["node-0", "node-1", "node-2"].map(|name| data.join(name).exists()), [true, false, false]);
 }
 
 #[test]

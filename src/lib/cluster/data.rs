@@ -53,6 +53,16 @@ pub fn has_quorum(data: &Path) -> bool {
     fs::metadata(data.join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
 }
 
+/// The id of the cluster that a data folder belongs to, where it says one.
+pub fn cluster_id(data: &Path) -> Option<String> {
+    fs::read_to_string(data.join(META)).ok()?.lines().find_map(|line| Some(line.strip_prefix("cluster.id=")?.to_owned()))
+}
+
+/// Whether a node runs on this data folder. One without a lock was never used; one that cannot be looked into is the node's to complain of.
+pub fn is_locked(data: &Path) -> bool {
+    fs::File::open(data.join(".lock")).is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+}
+
 /// Whether the process is about to open the logs in this data folder. After a power cut it reads much of them again.
 pub fn opens_logs(data: &Path, process: &Process) -> bool {
     fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())

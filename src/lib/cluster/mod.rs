@@ -260,11 +260,15 @@ impl Cluster {
         let here = recover::data_in(self.home.folder()).into_iter().map(|id| self.home.folder().join(format!("node-{id}")));
         // A decommission that was broken off has left those of a node that the state has no more.
         let folder = self.state.data_folder().unwrap_or(self.home.folder());
-        let gone = recover::data_in(folder).into_iter().filter(|id| id.get() <= self.state.last_id);
-        let here = here.chain(gone.map(|id| folder.join(format!("node-{id}"))));
+        let cluster_id = self.state.nodes.iter().find_map(|node| data::cluster_id(&node.data));
+        let beside = recover::data_in(folder).into_iter().map(|id| folder.join(format!("node-{id}")));
+        let gone: Vec<PathBuf> =
+            beside.filter(|data| cluster_id.is_some() && data::cluster_id(data) == cluster_id && !data::is_locked(data)).collect();
         // Older versions let another cluster have the same data.
         let is_shared = |data: &PathBuf| data.parent().is_some_and(|folder| recover::owner_of(folder, &self.home).is_some());
-        for data in self.state.nodes.iter().map(|node| node.data.clone()).chain(here).filter(|data| !is_shared(data)) {
+        for data in
+            gone.into_iter().chain(self.state.nodes.iter().map(|node| node.data.clone())).chain(here).filter(|data| !is_shared(data))
+        {
             data::remove(&data)?;
             if let Some(parent) = data.parent().filter(|parent| *parent != self.home.folder()) {
                 // It was made for the nodes if nothing else is in it; if something is, it stays.

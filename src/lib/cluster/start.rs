@@ -2,7 +2,6 @@
 //! is undone. Owns the order of these; must never know why somebody wants the nodes.
 
 use std::collections::BTreeSet;
-use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::data::{META, has_quorum, is_foreign, opens_logs};
+use super::data::{META, has_quorum, is_foreign, is_locked, opens_logs};
 use super::home::Home;
 use super::ports::{self, Bound, PortError};
 use super::probe::{self, Address};
@@ -267,16 +266,11 @@ fn take(port: u16, or_another: bool, kept: &BTreeSet<u16>, what: &str) -> Result
 
 /// A node would say so too, but only after the others were started.
 pub fn data_is_free(node: &NodeState) -> Result<(), ClusterError> {
-    let path = node.data.join(".lock");
-    // A folder without a lock was never used; one that cannot be looked into is the node's to complain of.
-    let Ok(lock) = File::open(&path) else { return Ok(()) };
-    match lock.try_lock() {
-        Err(TryLockError::WouldBlock) => {
-            let holder = process::lock_holder(&path).map(process::described);
-            Err(ClusterError::DataTaken { id: node.id(), data: node.data.clone(), holder })
-        }
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(()),
+    if !is_locked(&node.data) {
+        return Ok(());
     }
+    let holder = process::lock_holder(&node.data.join(".lock")).map(process::described);
+    Err(ClusterError::DataTaken { id: node.id(), data: node.data.clone(), holder })
 }
 
 #[cfg(test)]
