@@ -100,7 +100,7 @@ impl Partition {
             Heard::NotNow => LeaderSaid::NotNow,
             Heard::Failed => LeaderSaid::Failed,
         };
-        let committed = state.replica.high_watermark();
+        let (committed, start) = (state.replica.high_watermark(), log.start());
         let has_open = log.first_unstable(log.end()).is_some();
         let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
             Todo::Nothing => return Ok(Copied::Ignored),
@@ -110,7 +110,7 @@ impl Partition {
             Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
             Todo::Append => {
                 let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
-                let (segments_count, start) = (log.segments_count(), log.start());
+                let segments_count = log.segments_count();
                 let appended = log.append_as_follower(batches, now);
                 if let Err(AppendError::Damaged(_)) = appended {
                     self.faults.came_damaged(&self.tp, log.end());
@@ -119,10 +119,10 @@ impl Partition {
                 state.log_grown(tick, asked.from);
                 appended.inspect_err(|error| self.note_failure(Work::Copy, error))?;
                 state.step(tick, Event::Learned { high_watermark, start: log_start });
-                let has_trimmed = state.log.as_ref().is_some_and(|log| start < log.start());
+                let next = state.ask_on(start);
                 drop(guard);
                 self.begin(chores);
-                return Ok(if has_trimmed { Copied::NoteStart } else { Copied::AskOn });
+                return Ok(next);
             }
         };
         state.log_cut(tick);
@@ -131,11 +131,16 @@ impl Partition {
         }
         // After an unclean election. The next start would take the mark that is noted for the sign of a loss.
         let is_mark_back = state.replica.high_watermark() < committed;
-        Ok(if moved_back? || is_mark_back { Copied::NoteRecoveryPoint } else { Copied::AskOn })
+        Ok(if moved_back? || is_mark_back { Copied::NoteRecoveryPoint } else { state.ask_on(start) })
     }
 }
 
 impl State {
+    /// For a log that began at `start` before. A segment's name does not tell a new start: it is that of a batch, which may begin earlier.
+    fn ask_on(&self, start: Offset) -> Copied {
+        if self.log.as_ref().is_some_and(|log| start < log.start()) { Copied::NoteStart } else { Copied::AskOn }
+    }
+
     /// Tells the core where a follower's log ends after batches were added to it; it ended at `before`.
     fn log_grown(&mut self, tick: Tick, before: Offset) {
         let Some(end) = self.log.as_ref().map(Log::end) else { return };
