@@ -98,7 +98,9 @@ fn whole_records_behind_damage_are_not_cut_off() {
         for _ in 0..2 {
             data.fails("serve --listen 127.0.0.1:0 --data", "whole records follow: klog log repair");
         }
+        assert!(data.file(0, "gapless").exists());
         data.repair();
+        assert!(!data.file(0, "gapless").exists(), "a start after a power cut would end a replica at the gap");
         keys_are(&data.start(&[]), "0", left);
     }
 }

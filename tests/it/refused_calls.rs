@@ -1,7 +1,7 @@
 //! A system that lacks a call, or refuses one: a node does without, or tells its operator what failed. `refused_calls.c` does the refusing.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
@@ -243,12 +243,12 @@ fn errors_take_no_node_out_where_that_helps_nobody_and_never_a_second_one() {
 
 /// Has a verb work on many partitions of a slow disk for longer than a session, while the leader of `t` is to take records.
 fn holds_up_no_other(trio: &Trio, verb: &mut Command) {
-    let (mut working, mut to) = (verb.spawn().unwrap(), trio.raw(1));
+    let (mut working, mut to) = (verb.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap(), trio.raw(1));
     let ended = until("it has ended", LONG, || {
         assert_eq!(produce(&mut to, "t", 1, b"a"), ErrorCode::None);
         working.try_wait().unwrap()
     });
-    assert!(ended.success());
+    assert!(ended.success(), "{:?}", working.wait_with_output());
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn the_first_records_of_many_partitions_hold_up_no_other() {
     let system = System::new();
     let trio = system.start_trio_with(4_000, &[("TOKIO_WORKER_THREADS", "1")]);
     trio.create("t", &[1, 2, 3], &[]);
-    assert!(trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).status().unwrap().success());
+    assert!(trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).output().unwrap().status.success());
     let lines = trio.place.path("lines");
     fs::write(&lines, (0..1_000).map(|key| format!("{key}:a\n")).collect::<String>()).unwrap();
     system.refuse("rename", IS_SLOW);

@@ -1,6 +1,5 @@
 //! What all tasks of one node share. Each part has one owner; `Node` only holds them together.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::access::{Authorizer, SaslMechanism, Windows};
@@ -8,7 +7,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ClusterImage;
 use crate::log::{DataFolder, FolderError};
 use crate::replica::Refusal;
-use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicId, TopicPartition, Uuid, limits};
+use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicPartition, Uuid, limits};
 use crate::wire::error::ErrorCode;
 
 use super::connection::request_memory::RequestMemory;
@@ -19,7 +18,7 @@ use super::groups::GroupCoordinators;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
 use super::partition::Partition;
-use super::partitions::{Lacking, Partitions, PartitionsError, Topic, Wanted};
+use super::partitions::{Deletions, Lacking, Partitions, PartitionsError, Topic, Wanted};
 use super::peers::Peers;
 use super::producer_ids::ProducerIds;
 use super::quorum::{Parts, QuorumHandle};
@@ -139,7 +138,7 @@ impl Node {
     }
 
     /// Opens what an image gives to this node, as [`Partitions::open`] does. Blocks; to be called once, before [`Node::follow`].
-    pub(super) fn open_partitions(&self, image: &ClusterImage, removed: &BTreeSet<TopicId>) -> Result<Lacking, PartitionsError> {
+    pub(super) fn open_partitions(&self, image: &ClusterImage, removed: &Deletions) -> Result<Lacking, PartitionsError> {
         self.quotas.follow(image.access());
         let lacking = self.partitions.open(&self.wanted(image), removed)?;
         self.producer_ids.avoid_known(&self.partitions.table(), image.producer_id_next());

@@ -32,8 +32,8 @@ pub(super) enum Notice {
     WrongStart { folder: PathBuf, noted: Offset, start: Offset },
     #[error("{} holds no partition of this node, and is not served: remove it, unless it is needed", folder.display())]
     SetAside { folder: PathBuf },
-    #[error("{} is copied anew: {why}", folder.display())]
-    CopiedAnew { folder: PathBuf, why: Doubt },
+    #[error("{} is copied anew: the partition is being moved here, and compaction may have made what was there outdated", folder.display())]
+    Outdated { folder: PathBuf },
     #[error("partitions that are empty here after a power cut wait no longer for node {heir}: it will throw away what it has of them")]
     GaveUp { heir: BrokerId },
     #[error("this node serves nobody any more: it was unregistered, or another process has taken its number")]
@@ -68,15 +68,6 @@ pub(super) enum Notice {
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
     Crowded(usize),
-}
-
-/// What speaks against the records of a replica that is not in sync.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-pub(super) enum Doubt {
-    #[error("the partition is being moved here, and compaction may have made what was there outdated")]
-    Outdated,
-    #[error("its partition.metadata names no topic, as after a power cut, so it may be of an earlier one with that name")]
-    NoId,
 }
 
 /// What a log was to be when the system refused.

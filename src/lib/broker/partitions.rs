@@ -7,9 +7,9 @@ mod notes;
 mod tests;
 mod upkeep;
 
-pub use found::Lacking;
+pub use found::{Deletions, Lacking};
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -259,8 +259,8 @@ impl Partitions {
 
     /// Opens everything that the image gives to this node, and returns the partitions whose logs lack committed records, or may: the controller has to
     /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
-    /// [`Partitions::follow`]. `removed` are the topics whose deletion was read on the way to the image: snapshots tell of none.
-    pub fn open(&self, wanted: &Wanted<'_>, removed: &BTreeSet<TopicId>) -> Result<Lacking, PartitionsError> {
+    /// [`Partitions::follow`].
+    pub fn open(&self, wanted: &Wanted<'_>, removed: &Deletions) -> Result<Lacking, PartitionsError> {
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
         let sorted = self.sort_out(wanted, &noted, removed)?;

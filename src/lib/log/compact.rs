@@ -130,8 +130,8 @@ impl CompactJob {
 
     /// Has the disk know how far there may be gaps, before there are any: a start would take them for a power cut's work.
     fn run_note(&self) -> Result<(), LogError> {
-        let (before, path) = (files_of(Kind::Compacted, &self.folder)?, |to| Kind::Compacted.path(&self.folder, to));
-        let to = before.iter().copied().fold(self.end, Offset::max);
+        let (before, path) = (files_of(Kind::Gapless, &self.folder)?, |to| Kind::Gapless.path(&self.folder, to));
+        let Some(to) = before.iter().max().map(|from| self.end.max(*from)) else { return Ok(()) };
         File::create(path(to)).and_then(|_| sync_folder(&self.folder)).map_err(io_at(path(to)))?;
         before.into_iter().filter(|old| *old < to).try_for_each(|old| Step::Go(path(old)).take())
     }

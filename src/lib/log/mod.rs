@@ -44,6 +44,7 @@ pub use keep::{Housekeeping, Removal, set_stray_aside};
 pub use open::{OpenAs, SWAP_ENDING, SWAP_LEFT, gaps_end, is_too_far};
 pub use producers::{Marker, ProducerView};
 pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
+pub use segment::GAPLESS_ENDING;
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
@@ -121,6 +122,8 @@ pub struct Log {
     snapshot_at: Option<Offset>,
     /// Everything below was compacted.
     cleaned_to: Offset,
+    /// Whether the folder has a file of [`Kind::Gapless`](segment::Kind::Gapless).
+    has_gapless_note: bool,
     /// How often the log was cut: a job from before a cut speaks of what is not there any more.
     cuts_count: u64,
     cut: Cut,

@@ -9,8 +9,8 @@
 //! What is read ends at the first bytes that are no batch, and so does the log, unless that would lose whole batches of which there is no other
 //! copy ([`OpenAs::irreplaceable_to`]). Producers come from the newest snapshot and the headers behind it.
 //!
-//! A power cut may also leave a segment short, or empty, and a later one whole. A replica ends there, too, unless compaction has been there
-//! ([`Kind::Compacted`]). An only copy keeps what follows: it may have come from where nobody notes that.
+//! A power cut may also leave a segment short, or empty, and a later one whole. A replica ends there, too, where it is known that there was no gap
+//! ([`Kind::Gapless`]). An only copy keeps what follows: nobody would give it back.
 //!
 //! A segment without indexes is read whole after any end. Their lack is also all that tells of aborted transactions to be found again, and of a
 //! compaction to be ended; so until that is done a file says so ([`Kind::Reindexing`]), for the start may be cut short.
@@ -31,7 +31,7 @@ use super::keep::Cut;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
-use super::segment::{FileLens, Kind, Segment, Youngest};
+use super::segment::{FileLens, GAPLESS_ENDING, Kind, Segment, Youngest};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
@@ -85,8 +85,7 @@ struct Listing {
     has_spare: bool,
     /// From which segments on earlier starts were making indexes when they ended.
     reindexing: BTreeSet<Offset>,
-    /// How far compaction may have gone.
-    compacted_to: Offset,
+    gapless_from: Option<Offset>,
     /// What an earlier run was about to delete, or had not finished.
     odd: Vec<PathBuf>,
     /// Segments of which only indexes are left over.
@@ -176,6 +175,7 @@ impl Log {
             verifications: Verifications::default(),
             snapshot_at: None,
             cleaned_to: Offset::ZERO,
+            has_gapless_note: listing.gapless_from.is_some(),
             cuts_count: 0,
             cut: Cut::Done,
             poison: None,
@@ -185,6 +185,7 @@ impl Log {
             synced_shape: None,
             bytes_since_snapshot: 0,
         };
+        let mut noted = log.epochs.clone();
         log.open_segments(opened, &listing)?;
         log.start = opened.log_start.max(log.first_base());
         if log.end < log.start && opened.committed.is_some_and(|committed| committed <= log.end) {
@@ -205,7 +206,9 @@ impl Log {
             log.open_epochs();
         }
         log.epochs.advance(start);
-        if log.epochs.truncate(end) || is_learnt {
+        log.epochs.truncate(end);
+        noted.advance(start);
+        if log.epochs != noted {
             let (path, text) = (log.folder.join(EPOCH_FILE), log.epochs.to_text().into_bytes());
             even_if_full(write_file, &path, &text).map_err(io_at(path))?;
         }
@@ -252,6 +255,10 @@ impl Log {
                 Shutdown::PowerLost => (!synced).then_some(ScanFrom::Start),
             };
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
+            if opened.shutdown == Shutdown::PowerLost && !synced {
+                // A cut of the log may have been undone, and the epochs that followed it be noted. Its leader would see no difference then.
+                self.epochs.truncate(base);
+            }
             if let Some(from) = from {
                 let gaps_end = listing.gaps_end(&self.folder, base);
                 let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from, gaps_end).map_err(io_at(&*self.folder))?;
@@ -282,7 +289,7 @@ impl Log {
 
     /// Whether a power cut has taken the end of the segment that was just read, which is followed by one that begins at `next`.
     fn open_lacks_records(&self, next: Offset, opened: OpenAs, listing: &Listing) -> bool {
-        let explained_to = self.end.max(opened.recovery_point).max(opened.log_start).max(listing.compacted_to);
+        let explained_to = self.end.max(opened.recovery_point).max(opened.log_start).max(listing.gapless_from.unwrap_or(next));
         opened.shutdown == Shutdown::PowerLost && opened.is_replicated && explained_to < next
     }
 
@@ -615,7 +622,7 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
             "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
-            "compacted" => listing.compacted_to = listing.compacted_to.max(base),
+            GAPLESS_ENDING => listing.gapless_from = listing.gapless_from.max(Some(base)),
             "reindexing" => drop(listing.reindexing.insert(base)),
             _ => (),
         }

@@ -15,6 +15,9 @@ use crate::os::{FileSlice, LogFile, Uncached};
 use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchHeader, HEADER_LEN, RecordError};
 
+/// How the name of the file ends that says from where on a log has no gaps between its segments. Who makes a gap removes it.
+pub const GAPLESS_ENDING: &str = "gapless";
+
 /// The files of a segment, told apart by how their names end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -25,8 +28,9 @@ pub(super) enum Kind {
     Snapshot,
     /// Empty, and klog's own: a start has begun to make indexes anew from this segment on, and those that are there may be a part of that work.
     Reindexing,
-    /// Empty, and klog's own: no compaction has gone beyond this offset, so behind it each segment ended where the next begins.
-    Compacted,
+    /// Empty, and klog's own: each segment from this offset on was ended where the next begins. A log's first roll makes it, and compaction
+    /// moves it on. Without one nothing is known of gaps.
+    Gapless,
 }
 
 impl Kind {
@@ -41,7 +45,7 @@ impl Kind {
             Kind::TxnIndex => "txnindex",
             Kind::Snapshot => "snapshot",
             Kind::Reindexing => "reindexing",
-            Kind::Compacted => "compacted",
+            Kind::Gapless => GAPLESS_ENDING,
         }
     }
 

@@ -1,36 +1,39 @@
 //! The data folder as a start finds it, held against the cluster's image and the last run's notes: what is too much there, and what is missing.
 //! Owns which folders may be deleted; must never open a log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::TopicConfig;
 use crate::controller::{ClusterImage, Partition};
 use crate::log::{Checkpoint, FolderError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
-use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::types::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
-use super::super::notices::{Doubt, Notice};
+use super::super::notices::Notice;
 use super::notes::Noted;
 use super::{Partitions, PartitionsError, Wanted};
 
 impl Partitions {
     /// Takes away the folders that are not to be served: those of topics that are gone, of an earlier life of a topic (KIP-516), or outdated.
-    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted, removed: &BTreeSet<TopicId>) -> Result<Sorted, PartitionsError> {
+    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted, removed: &Deletions) -> Result<Sorted, PartitionsError> {
         let image = wanted.image;
         let (deleted, leftovers): (BTreeSet<String>, Vec<Removal>) = self.folder.leftovers()?.into_iter().unzip();
         self.remove_later(leftovers);
         // The mark of a partition that was being deleted is not that of the next one under its name.
-        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp) && !deleted.contains(&tp.to_string())).cloned().collect();
+        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp) && !deleted.contains(&tp.to_string()));
+        // A folder in which nothing is left of a log is what a power cut may leave of a young one.
+        let missing = missing.filter(|tp| !self.folder.partition(tp).is_dir()).cloned().collect();
         let mut sorted = Sorted { here: BTreeSet::new(), missing };
-        for found in self.folder.partitions()? {
-            sorted.missing.remove(&found.tp);
+        for mut found in self.folder.partitions()? {
+            // A power cut may have taken the id. Epochs begin anew with each topic, so no leader would find out that the records are another's.
+            found.topic_id = found.topic_id.or_else(|| removed.missed.get(&found.tp.topic).copied());
             let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
             let is_given = is_of_this_life && self.is_given(image, &found.tp);
-            if is_given && let Some(why) = self.doubt(wanted, &found) {
-                self.remove_later([Removal::of_partition(&found.folder)?]);
-                self.notices.add(&Notice::CopiedAnew { folder: found.folder, why });
-            } else if is_given {
+            if is_given && !self.may_be_outdated(wanted, &found.tp) {
                 sorted.here.insert(found.tp);
-            } else if Unserved::of(&found, image, noted, removed).was_deleted() {
+            } else if is_given {
+                self.remove_later([Removal::of_partition(&found.folder)?]);
+                self.notices.add(&Notice::Outdated { folder: found.folder });
+            } else if Unserved::of(&found, image, noted, &removed.ids).was_deleted() {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
@@ -44,17 +47,14 @@ impl Partitions {
         partition.is_some_and(|partition| partition.replicas.contains(&self.me))
     }
 
-    /// Why a folder is better copied anew from the partition's leader. Where nobody leads it may be all that is left.
-    fn doubt(&self, wanted: &Wanted<'_>, found: &FoundPartition) -> Option<Doubt> {
-        let topic = wanted.image.topic(found.tp.topic.as_str())?;
-        let is_spare = |now: &&Partition| now.leader.is_some() && !now.isr.contains(&self.me) && !now.elr.contains(&self.me);
-        let now = topic.partition(found.tp.partition).filter(is_spare)?;
-        if found.topic_id.is_none() {
-            // Epochs begin anew with each topic, so no leader would find out that the records are another's.
-            return Some(Doubt::NoId);
-        }
-        // The folder may be from before the partition was moved away, and nobody has kept tombstones and markers for it in between.
-        (now.adding.contains(&self.me) && TopicConfig::read(&wanted.layers, &topic.settings).compact).then_some(Doubt::Outdated)
+    /// Whether a compacted partition is being moved here. The folder may be from before it was moved away, and nobody has kept tombstones and
+    /// markers for it in between. Where nobody leads it may be all that is left.
+    fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
+        let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
+        let is_coming = |now: &Partition| {
+            now.leader.is_some() && now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me)
+        };
+        topic.partition(tp.partition).is_some_and(is_coming) && TopicConfig::read(&wanted.layers, &topic.settings).compact
     }
 
     /// Gives a folder a name that no partition has, and says so.
@@ -127,6 +127,24 @@ impl Partitions {
             }
         }
         bare
+    }
+}
+
+/// The topics whose deletion was read on the way to an image. Snapshots tell of none.
+#[derive(Debug, Default)]
+pub struct Deletions {
+    ids: BTreeSet<TopicId>,
+    /// Of each name the first whose deletion the node's last run cannot have known of: no folder here is of a later one.
+    missed: BTreeMap<TopicName, TopicId>,
+}
+
+impl Deletions {
+    /// Adds one; `is_missed` where the node's own metadata log did not reach so far when it started.
+    pub fn note(&mut self, name: &TopicName, id: TopicId, is_missed: bool) {
+        self.ids.insert(id);
+        if is_missed {
+            self.missed.entry(name.clone()).or_insert(id);
+        }
     }
 }
 

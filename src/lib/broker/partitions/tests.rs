@@ -8,6 +8,7 @@ use crate::types::{LeaderEpoch, SystemClock, Uuid};
 use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp};
 
 use super::super::coordinators::OwnLog;
+use super::super::partition::{Copied, Heard};
 
 fn me() -> BrokerId {
     BrokerId::new(1).expect("not negative")
@@ -33,7 +34,7 @@ fn with_wanted<R>(image: &ClusterImage, then: impl FnOnce(&Wanted<'_>) -> R) -> 
 /// The partitions of a node that starts in `folder`.
 fn start(folder: &std::path::Path, image: &ClusterImage) -> Partitions {
     let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder).expect("a folder")));
-    with_wanted(image, |wanted| partitions.open(wanted, &BTreeSet::new())).expect("opens");
+    with_wanted(image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens");
     partitions
 }
 
@@ -278,29 +279,69 @@ fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
         let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
         let wanted = Wanted { image: &image, layers: Layers { node: &none, cluster: &none, fixed: &node }, clock: &SystemClock::default() };
         let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
-        assert_eq!(partitions.open(&wanted, &BTreeSet::new()).expect("opens").short, [], "nothing is lost");
+        assert_eq!(partitions.open(&wanted, &Deletions::default()).expect("opens").short, [], "nothing is lost");
         assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync} {is_led}");
     }
 }
 
+/// What a start has read where the first life of the topic is over.
+fn first_life_removed(is_missed: bool) -> Deletions {
+    let mut removed = Deletions::default();
+    removed.note(&TopicName::new("t").expect("a name"), id(1), is_missed);
+    removed
+}
+
 /// A power cut has left the records, and not the file that says whose they are.
 #[test]
-fn a_replica_without_an_id_is_copied_anew_unless_it_may_be_the_best() {
-    let other = BrokerId::new(2).expect("not negative");
-    for (isr, leader, end) in [(vec![other], Some(other), 0), (vec![other, me()], Some(other), 5), (vec![other], None, 5)] {
+fn a_folder_without_an_id_is_not_that_of_a_topic_which_was_made_while_the_node_was_away() {
+    for (is_missed, end) in [(true, 0), (false, 5)] {
         let (folder, mut image, partitions) = filled();
         drop(partitions);
         std::fs::write(folder.path().join("t-0/partition.metadata"), "").expect("empties");
-        let now = controller::Partition { replicas: vec![other, me()], isr, leader, ..controller::Partition::default() };
-        image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: now.clone() });
-        assert_eq!(partition(&start(folder.path(), &image)).with_log(|log| log.end().get()), Some(end), "{now:?}");
+        make_again(&mut image);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        with_wanted(&image, |wanted| partitions.open(wanted, &first_life_removed(is_missed))).expect("opens");
+        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end));
+    }
+}
+
+/// Its next question says that it begins there, upon which the leader says that the records before are deleted.
+#[test]
+fn a_follower_that_begins_anew_has_its_start_noted_first() {
+    let (_folder, mut image, partitions) = filled();
+    let (other, clock) = (BrokerId::new(2).expect("not negative"), SystemClock::default());
+    let (replicas, leader_epoch) = (vec![other, me()], LeaderEpoch::new(1).expect("not negative"));
+    let led =
+        controller::Partition { replicas, isr: vec![other], leader: Some(other), leader_epoch, partition_epoch: 1, ..Default::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: led });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    let (follower, offset) = (partition(&partitions), |at| Offset::new(at).expect("not negative"));
+    let (asked, _) = follower.copy_ask().expect("it follows");
+    let copied = follower.copied(&asked, Heard::Range { start: offset(15), end: offset(30) }, clock.tick(), clock.wall());
+    assert_eq!(copied.expect("begins anew"), Copied::NoteStart);
+}
+
+/// A last leader that is short gives way to nobody, and the partition would wait for an unclean election.
+#[test]
+fn a_young_log_that_a_power_cut_has_emptied_is_not_short() {
+    for (is_folder_left, short_count) in [(true, 0), (false, 1)] {
+        let (folder, image, partitions) = filled();
+        partitions.checkpoint_marks().expect("notes");
+        drop(partitions);
+        std::fs::remove_file(folder.path().join("klog-boot")).expect("removes");
+        std::fs::remove_dir_all(folder.path().join("t-0")).expect("removes");
+        if is_folder_left {
+            std::fs::create_dir(folder.path().join("t-0")).expect("makes");
+        }
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(with_wanted(&image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens").short.len(), short_count);
     }
 }
 
 /// The notes know a partition by its name alone.
 #[test]
 fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over() {
-    for (removed, is_kept) in [(BTreeSet::new(), true), (BTreeSet::from([id(1)]), false)] {
+    for (removed, is_kept) in [(Deletions::default(), true), (first_life_removed(false), false)] {
         let (folder, mut image, partitions) = filled();
         partitions.close(&SystemClock::default()).expect("closes");
         drop(partitions);

@@ -1,7 +1,6 @@
 //! The thread that carries out what the quorum has committed: it applies the records in order, changes this node's partitions, and only then
 //! shows the new image. What waits is applied together. Must never know who asked for a change.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -10,11 +9,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::controller::{ClusterImage, Record, RecordError};
-use crate::types::{TopicId, Uuid, limits};
+use crate::types::{Uuid, limits};
 
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
-use super::super::partitions::{Lacking, PartitionsError};
+use super::super::partitions::{Deletions, Lacking, PartitionsError};
 use super::applied;
 use super::driver;
 use super::entry;
@@ -76,14 +75,16 @@ pub struct Applier {
     records_count: usize,
     opened: bool,
     /// Until then: the topics that were deleted.
-    removed: BTreeSet<TopicId>,
+    removed: Deletions,
+    /// How far the node's own metadata log went when it started; 0 where it had none, and nothing is known of what its last run knew.
+    own_index: u64,
     /// Whether this node's partitions are not yet what the image says.
     is_behind: bool,
 }
 
 impl Applier {
     /// One that has applied nothing yet.
-    pub fn new(node: Arc<Node>) -> Applier {
+    pub fn new(node: Arc<Node>, own_index: u64) -> Applier {
         Applier {
             node,
             image: ClusterImage::default(),
@@ -91,7 +92,8 @@ impl Applier {
             shown_index: 0,
             records_count: 0,
             opened: false,
-            removed: BTreeSet::new(),
+            removed: Deletions::default(),
+            own_index,
             is_behind: false,
         }
     }
@@ -162,7 +164,10 @@ impl Applier {
             match record {
                 _ if !self.image.fits(record) => return Err(ApplyError::Misfit(index)),
                 Record::Cluster { id } => self.join(*id)?,
-                Record::RemoveTopic { id } if !self.opened => _ = self.removed.insert(*id),
+                Record::RemoveTopic { id } if !self.opened => {
+                    let is_missed = (1..index).contains(&self.own_index);
+                    self.image.topic_by_id(*id).into_iter().for_each(|topic| self.removed.note(&topic.name, *id, is_missed));
+                }
                 _ => (),
             }
             self.image.apply(record);

@@ -192,6 +192,7 @@ impl QuorumHandle {
 /// Starts the quorum's threads. They end when the handle is told to stop.
 pub fn start(node: &Arc<Node>, parts: Parts) -> io::Result<mpsc::Receiver<controller::Ask>> {
     let Parts { quorum, driver, applier, controller } = parts;
+    let own_index = quorum.status().last_index;
     let work = Driver {
         quorum,
         queue: driver,
@@ -213,7 +214,7 @@ pub fn start(node: &Arc<Node>, parts: Parts) -> io::Result<mpsc::Receiver<contro
     })?;
     let own = node.clone();
     let applying = thread("klog-applier", move || {
-        if let Err(why) = watched(|| Applier::new(own.clone()).run(&applier)) {
+        if let Err(why) = watched(|| Applier::new(own.clone(), own_index).run(&applier)) {
             own.quorum.failed.send_replace(Some(why));
         }
     })

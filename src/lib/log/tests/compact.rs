@@ -317,13 +317,14 @@ fn the_youngest_record_is_none_that_compaction_took() {
 #[test]
 fn a_replica_ends_at_a_gap_that_a_power_cut_left_and_not_at_one_of_compaction() {
     let replica = OpenAs { is_replicated: true, ..POWER };
-    for (is_compacted, opened, end) in [
-        (false, replica, 1),
-        (true, replica, 4),
-        (false, POWER, 4),
-        (false, OpenAs { is_replicated: true, ..DIED }, 4),
-        (false, OpenAs { recovery_point: offset(2), ..replica }, 4),
-        (false, OpenAs { log_start: offset(2), ..replica }, 4),
+    for (how, opened, end) in [
+        ("cut", replica, 1),
+        ("compacted", replica, 4),
+        ("cut by who notes no gaps", replica, 4),
+        ("cut", POWER, 4),
+        ("cut", OpenAs { is_replicated: true, ..DIED }, 4),
+        ("cut", OpenAs { recovery_point: offset(2), ..replica }, 4),
+        ("cut", OpenAs { log_start: offset(2), ..replica }, 4),
     ] {
         let folder = tempfile::tempdir().expect("a folder");
         let mut log = small(folder.path(), "compact");
@@ -334,14 +335,17 @@ fn a_replica_ends_at_a_gap_that_a_power_cut_left_and_not_at_one_of_compaction() 
         }
         let first = log.folder().join(format!("{:020}.log", 0));
         let half = std::fs::metadata(&first).expect("is there").len() / 2;
-        if is_compacted {
+        if how == "compacted" {
             compact(&mut log, |_| ());
         }
         drop(log);
-        if !is_compacted {
+        if how.ends_with("gaps") {
+            std::fs::remove_file(first.with_extension("gapless")).expect("is there");
+        }
+        if how.starts_with("cut") {
             std::fs::File::options().write(true).open(&first).and_then(|file| file.set_len(half)).expect("cuts");
         }
         assert_eq!(std::fs::metadata(&first).expect("is there").len(), half);
-        assert_eq!(open(folder.path(), &small_config("delete"), opened).end(), offset(end), "{is_compacted} {opened:?}");
+        assert_eq!(open(folder.path(), &small_config("delete"), opened).end(), offset(end), "{how} {opened:?}");
     }
 }

@@ -354,3 +354,16 @@ fn a_gap_that_no_index_can_count_over_is_no_damage() {
     let follower = open(folder.path(), &config, POWER);
     assert!(follower.read(offset(FAR), usize::MAX, offset(FAR + 1), true).expect("reads").is_some());
 }
+
+/// On btrfs the file of epochs can reach the disk before the cut that came first.
+#[test]
+fn after_a_power_cut_the_epochs_are_those_of_the_records() {
+    let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[]));
+    let mut log = open(folder.path(), &config, CLEAN);
+    for leader_epoch in [0, 1, 1] {
+        log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(leader_epoch), NOW).expect("appends");
+    }
+    drop(log);
+    std::fs::write(folder.path().join("t-0/leader-epoch-checkpoint"), "0\n3\n0 0\n1 1\n5 2\n").expect("writes");
+    assert_eq!([POWER, DIED].map(|opened| open(folder.path(), &config, opened).latest_epoch()), [Some(epoch(1)); 2]);
+}
