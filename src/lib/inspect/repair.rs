@@ -9,7 +9,7 @@ use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::verify;
-use crate::log::GAPLESS_ENDING;
+use crate::log::allow_gaps;
 use crate::os::{replace_file, sync_folder};
 
 /// One thing that was done, or would be.
@@ -56,7 +56,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
         if !dry {
             // They go first: who ends this amid it must not find them beside a segment in which batches lie elsewhere.
             own.iter().try_for_each(fs::remove_file)?;
-            allow_gaps(&partition.folder)?;
+            allow_gaps(&partition.folder).map_err(io::Error::other)?;
             sync_folder(&partition.folder)?;
             rewrite(&segment.path, &good, &bad)?;
         }
@@ -91,17 +91,6 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
         sync_folder(&partition.folder)?;
     }
     Ok(done)
-}
-
-/// A start after a power cut would take the gap that is made here for that one's work, and throw away all that follows.
-fn allow_gaps(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|ending| ending == GAPLESS_ENDING) {
-            fs::remove_file(path)?;
-        }
-    }
-    Ok(())
 }
 
 /// The aborted transactions whose markers lie in damage. Their records would be taken for part of the producer's next one.

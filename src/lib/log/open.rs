@@ -31,7 +31,7 @@ use super::keep::Cut;
 use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
-use super::segment::{FileLens, GAPLESS_ENDING, Kind, Segment, Youngest};
+use super::segment::{FileLens, Kind, Segment, Youngest};
 use super::spare::{SPARE_FILE, Spare};
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
@@ -114,6 +114,13 @@ impl Listing {
 /// may, for a compaction or a roll was interrupted there, and where the folder cannot be read. Changes nothing.
 pub fn gaps_end(folder: &Path, base: Offset) -> Option<Offset> {
     read_listing(folder).ok()?.gaps_end(folder, base)
+}
+
+/// Has the disk know that the log in `folder` may have gaps between its segments: a start after a power cut would take one for that one's work,
+/// and throw away all that follows.
+pub fn allow_gaps(folder: &Path) -> Result<(), LogError> {
+    files_of(Kind::Gapless, folder)?.into_iter().try_for_each(|from| Step::Go(Kind::Gapless.path(folder, from)).take())?;
+    sync_folder(folder).map_err(io_at(folder))
 }
 
 /// From where a segment is read again.
@@ -271,8 +278,13 @@ impl Log {
                 }
                 // What follows a hole is not a log's continuation. It goes before the hole does, for the next start might take what is left for a
                 // gap as compaction leaves them.
-                if next.is_some_and(|next| torn_at.is_some() || self.open_lacks_records(next, opened, listing)) {
+                let lacks_records = next.is_some_and(|next| self.open_lacks_records(next, opened, listing));
+                if (!last && torn_at.is_some()) || (lacks_records && opened.is_replicated) {
                     self.open_drop_behind(i)?;
+                } else if lacks_records {
+                    // It may get replicas later.
+                    allow_gaps(&self.folder)?;
+                    self.has_gapless_note = false;
                 }
                 self.open_finish(i, from, torn_at).map_err(io_at(&*self.folder))?;
                 if synced {
@@ -290,7 +302,7 @@ impl Log {
     /// Whether a power cut has taken the end of the segment that was just read, which is followed by one that begins at `next`.
     fn open_lacks_records(&self, next: Offset, opened: OpenAs, listing: &Listing) -> bool {
         let explained_to = self.end.max(opened.recovery_point).max(opened.log_start).max(listing.gapless_from.unwrap_or(next));
-        opened.shutdown == Shutdown::PowerLost && opened.is_replicated && explained_to < next
+        opened.shutdown == Shutdown::PowerLost && explained_to < next
     }
 
     /// Whether the active segment is read from its start for want of an index. That of a short one never gets an entry.
@@ -622,7 +634,7 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
             "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
             "txnindex" => lens(|lens, len| lens.txnindex = len)?,
             "snapshot" => listing.snapshots.push(base),
-            GAPLESS_ENDING => listing.gapless_from = listing.gapless_from.max(Some(base)),
+            "gapless" => listing.gapless_from = listing.gapless_from.max(Some(base)),
             "reindexing" => drop(listing.reindexing.insert(base)),
             _ => (),
         }

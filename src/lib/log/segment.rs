@@ -15,9 +15,6 @@ use crate::os::{FileSlice, LogFile, Uncached};
 use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchHeader, HEADER_LEN, RecordError};
 
-/// How the name of the file ends that says from where on a log has no gaps between its segments. Who makes a gap removes it.
-pub const GAPLESS_ENDING: &str = "gapless";
-
 /// The files of a segment, told apart by how their names end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -45,7 +42,7 @@ impl Kind {
             Kind::TxnIndex => "txnindex",
             Kind::Snapshot => "snapshot",
             Kind::Reindexing => "reindexing",
-            Kind::Gapless => GAPLESS_ENDING,
+            Kind::Gapless => "gapless",
         }
     }
 

@@ -21,9 +21,11 @@ impl Partitions {
         // The mark of a partition that was being deleted is not that of the next one under its name.
         let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp) && !deleted.contains(&tp.to_string()));
         // A folder in which nothing is left of a log is what a power cut may leave of a young one.
-        let missing = missing.filter(|tp| !self.folder.partition(tp).is_dir()).cloned().collect();
+        let is_young = |tp| noted.shutdown == Shutdown::PowerLost && noted.whole_to(tp) == Offset::ZERO;
+        let missing = missing.filter(|tp| !(is_young(*tp) && self.folder.partition(tp).is_dir())).cloned().collect();
         let mut sorted = Sorted { here: BTreeSet::new(), missing };
         for mut found in self.folder.partitions()? {
+            sorted.missing.remove(&found.tp);
             // A power cut may have taken the id. Epochs begin anew with each topic, so no leader would find out that the records are another's.
             found.topic_id = found.topic_id.or_else(|| removed.missed.get(&found.tp.topic).copied());
             let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
@@ -161,7 +163,7 @@ pub struct Lacking {
 pub(super) struct Sorted {
     /// The partitions whose folders are left.
     pub(super) here: BTreeSet<TopicPartition>,
-    /// Those that were noted, are to be here, and have no folder at all.
+    /// Those that were noted, are to be here, and have no folder, or one that somebody has emptied.
     pub(super) missing: BTreeSet<TopicPartition>,
 }
 

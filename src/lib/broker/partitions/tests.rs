@@ -324,11 +324,13 @@ fn a_follower_that_begins_anew_has_its_start_noted_first() {
 /// A last leader that is short gives way to nobody, and the partition would wait for an unclean election.
 #[test]
 fn a_young_log_that_a_power_cut_has_emptied_is_not_short() {
-    for (is_folder_left, short_count) in [(true, 0), (false, 1)] {
+    for (is_power_cut, is_folder_left, short_count) in [(true, true, 0), (true, false, 1), (false, true, 1)] {
         let (folder, image, partitions) = filled();
         partitions.checkpoint_marks().expect("notes");
         drop(partitions);
-        std::fs::remove_file(folder.path().join("klog-boot")).expect("removes");
+        if is_power_cut {
+            std::fs::remove_file(folder.path().join("klog-boot")).expect("removes");
+        }
         std::fs::remove_dir_all(folder.path().join("t-0")).expect("removes");
         if is_folder_left {
             std::fs::create_dir(folder.path().join("t-0")).expect("makes");

@@ -347,5 +347,8 @@ fn a_replica_ends_at_a_gap_that_a_power_cut_left_and_not_at_one_of_compaction() 
         }
         assert_eq!(std::fs::metadata(&first).expect("is there").len(), half);
         assert_eq!(open(folder.path(), &small_config("delete"), opened).end(), offset(end), "{how} {opened:?}");
+        if opened.shutdown == Shutdown::PowerLost && !opened.is_replicated {
+            assert_eq!(open(folder.path(), &small_config("delete"), replica).end(), offset(end), "a gap that was kept stays");
+        }
     }
 }
