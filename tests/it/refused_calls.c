@@ -4,9 +4,13 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -33,6 +37,7 @@ ssize_t sendfile64(int to, int from, off64_t *at, size_t len) { UNLESS(REFUSAL(s
 ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t at) { UNLESS(REFUSAL(pwritev), REAL(pwritev)(fd, parts, count, at)); }
 int mkdir(const char *path, mode_t mode) { UNLESS(REFUSAL(mkdir), REAL(mkdir)(path, mode)); }
 int rename(const char *from, const char *to) { UNLESS(REFUSAL(rename), REAL(rename)(from, to)); }
+int futimens(int fd, const struct timespec times[2]) { UNLESS(REFUSAL(futimens), REAL(futimens)(fd, times)); }
 int fdatasync(int fd) { UNLESS(REFUSAL(fdatasync), REAL(fdatasync)(fd)); }
 int syncfs(int fd) { UNLESS(REFUSAL(syncfs), REAL(syncfs)(fd)); }
 int unlink(const char *path) { UNLESS(REFUSAL(unlink), REAL(unlink)(path)); }
@@ -46,4 +51,23 @@ int fsync(int fd) {
 int posix_fallocate(int fd, off_t at, off_t len) {
     int number = REFUSAL(posix_fallocate);
     return number ? number : REAL(posix_fallocate)(fd, at, len);
+}
+
+/* Of files only. */
+void *mmap64(void *at, size_t len, int rights, int flags, int fd, off64_t from) {
+    int number = flags & MAP_SHARED ? REFUSAL(mmap64) : 0;
+    return number ? (errno = number, MAP_FAILED) : REAL(mmap64)(at, len, rights, flags, fd, from);
+}
+
+/* The others do not fail: they are as on a network's file system. This one locks a file's bytes. */
+int flock(int fd, int how) {
+    struct flock whole = {.l_type = how & LOCK_UN ? F_UNLCK : F_WRLCK};
+    struct stat file;
+    return REFUSAL(flock) && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) ? fcntl(fd, F_OFD_SETLK, &whole) : REAL(flock)(fd, how);
+}
+
+int statvfs(const char *path, struct statvfs *space) {
+    int done = REAL(statvfs)(path, space);
+    if (REFUSAL(statvfs)) space->f_blocks = space->f_bavail = 0;
+    return done;
 }

@@ -8,7 +8,7 @@ use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::error::ErrorCode;
 use nix::errno::Errno;
 
-use crate::cli_records::{check, ok};
+use crate::cli_records::{check, klog, ok};
 use crate::cluster_faults::{Trio, isr_is, produce};
 use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
@@ -83,6 +83,56 @@ fn a_node_does_without_the_calls_that_a_file_system_lacks() {
     node.stop();
     assert_eq!(node.stderr(), "");
     assert!(system.0.path().join("data/.kafka_cleanshutdown").exists());
+}
+
+#[test]
+fn a_node_runs_where_locks_are_of_one_kind_as_on_nfs() {
+    let system = System::new();
+    system.refuse("flock", Errno::EINVAL);
+    ok(&system.start(), &["produce", "t"], b"a\n");
+}
+
+#[test]
+fn a_disk_that_tells_no_size_is_not_full() {
+    let system = System::new();
+    system.refuse("statvfs", Errno::EINVAL);
+    system.start_trio(20_000).create("t", &[1, 2, 3], &[]);
+}
+
+#[test]
+fn compaction_does_without_setting_the_times_of_files() {
+    let system = System::new();
+    system.refuse("futimens", Errno::EPERM);
+    let node = Node::open_with(&system.0.path().join("data"), &["--set", "log.cleaner.backoff.ms=50"], ("LD_PRELOAD", &system.library()));
+    ok(&node, &["topic", "create", "t", "-c", "cleanup.policy=compact", "-c", "segment.bytes=1048576"], b"");
+    (0..3).for_each(|_| drop(ok(&node, &["produce", "t", "-k", "k"], &[b'x'; 400_000])));
+    until("the first is gone", LONG / 4, || (ok(&node, &["consume", "t", "-e", "-f", "%o"], b"") == b"12").then_some(()));
+}
+
+/// It would take records, and not start again with them.
+#[test]
+fn a_file_system_without_maps_is_refused_at_once() {
+    let system = System::new();
+    system.refuse("mmap64", Errno::ENODEV);
+    let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    klog.args(["serve", "--listen", "127.0.0.1:0"]).current_dir(system.0.path()).env("LD_PRELOAD", system.library());
+    let output = klog.timeout(LONG / 4).output().unwrap();
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("maps no files"), "{output:?}");
+}
+
+/// The second would take the first one's folder, and to delete one would delete the other.
+#[test]
+fn topics_differ_by_more_than_case_where_the_file_system_does_not_tell_that() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join(".LOCK"), "").unwrap();
+    let node = Node::open(folder.path(), &[]);
+    for names in [&["orders", "Orders"][..], &["ORDERS"]] {
+        let output = klog(&node, &[&["topic", "create"], names].concat(), b"");
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(output.status.code() == Some(1) && said.contains("does not tell upper from lower case"), "{said}");
+    }
+    ok(&node, &["topic", "create", "orders", "--if-not-exists"], b"");
+    ok(&Node::start(), &["topic", "create", "orders", "Orders"], b"");
 }
 
 #[test]

@@ -79,6 +79,7 @@ fn has_room(path: &Path, was_full: bool) -> bool {
     // A little more than what made it full, so that it does not come and go.
     let times = if was_full { 2 } else { 1 };
     let has_files = |space: DiskSpace| space.files_usable.is_none_or(|usable| times * limits::DISK_ROOM_FILES_MIN <= usable);
-    // What cannot be asked is known by what it does.
-    disk_space(path).map_or(true, |space| times * limits::DISK_ROOM_BYTES_MIN <= space.bytes_usable && has_files(space))
+    // What cannot be asked, or has no size, is known by what it does.
+    let told = disk_space(path).ok().filter(|space| 0 < space.bytes_total);
+    told.is_none_or(|space| times * limits::DISK_ROOM_BYTES_MIN <= space.bytes_usable && has_files(space))
 }

@@ -261,6 +261,7 @@ impl Partitions {
     /// know before the node may lead. Until [`Partitions::checkpoint_marks`] each start finds them again. Blocks; to be called once, before
     /// [`Partitions::follow`].
     pub fn open(&self, wanted: &Wanted<'_>, removed: &Deletions) -> Result<Lacking, PartitionsError> {
+        self.folder.check_maps()?;
         self.folder.note_opening();
         let mut noted = self.notes.read(&self.notices)?;
         let sorted = self.sort_out(wanted, &noted, removed)?;

@@ -20,7 +20,7 @@ const GONE: ErrorCode = ErrorCode::NotLeaderOrFollower;
 /// The code of the controller's refusal.
 pub fn refusal(refusal: &Refusal) -> ErrorCode {
     match refusal {
-        Refusal::BadName(_) | Refusal::Collision { .. } => ErrorCode::InvalidTopicException,
+        Refusal::BadName(_) | Refusal::Collision { .. } | Refusal::SameFolders { .. } => ErrorCode::InvalidTopicException,
         Refusal::Exists { .. } => ErrorCode::TopicAlreadyExists,
         Refusal::UnknownTopic { .. } | Refusal::UnknownPartition { .. } => ErrorCode::UnknownTopicOrPartition,
         Refusal::UnknownTopicId { .. } => ErrorCode::UnknownTopicId,

@@ -58,13 +58,21 @@ pub(super) fn topics(
 ) -> Vec<(String, Result<Created, Refusal>)> {
     let asked = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(partitions_asked(topic, rules.config)));
     let (mut placement, lookalikes) = (Placement::new(image), Lookalikes::new());
+    let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
+    let mut spellings: Option<BTreeMap<_, _>> =
+        rules.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect());
     once(topics, |topic| topic.name.clone(), |topic| format!("Topic '{}'", topic.name))
         .into_iter()
         .map(|(name, topic)| {
-            let created = topic.and_then(|topic| match limits::PARTITIONS_PER_REQUEST_MAX < asked {
-                true => Err(Refusal::TooManyPartitions { asked }),
-                false => topics_one(image, topic, &lookalikes, &mut placement, rules, records),
+            let other = spellings.as_ref().and_then(|all| all.get(&name.to_ascii_lowercase())).filter(|other| **other != name);
+            let created = topic.and_then(|topic| match other {
+                _ if limits::PARTITIONS_PER_REQUEST_MAX < asked => Err(Refusal::TooManyPartitions { asked }),
+                Some(other) => Err(Refusal::SameFolders { name: name.clone(), other: other.clone() }),
+                None => topics_one(image, topic, &lookalikes, &mut placement, rules, records),
             });
+            if let (Some(all), Ok(_)) = (&mut spellings, &created) {
+                all.extend([spelling(&name)]);
+            }
             (name, created)
         })
         .collect()

@@ -28,6 +28,8 @@ pub struct Rules<'a> {
     pub new_id: &'a mut dyn FnMut() -> TopicId,
     /// Nodes that are still to come: the cluster is meant to be larger by so many.
     pub coming_count: usize,
+    /// Whether the controller's own data folder takes `a` and `A` for one name. Those of the other nodes are taken to be like it.
+    pub folds_case: bool,
 }
 
 /// What a command comes to.

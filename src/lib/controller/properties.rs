@@ -172,7 +172,7 @@ impl Run {
             Uuid::from_bytes((u128::from(ids) << 64).to_be_bytes())
         };
         let (config, fixed, next_index) = (&self.config, &self.fixed, self.next_index);
-        let mut rules = Rules { config, fixed, next_index, new_id: &mut new_id, coming_count: 0 };
+        let mut rules = Rules { config, fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
         let Decision { records, reply } = decide(&self.image, command, &mut rules);
         self.next_index += 1;
         let before = self.image.clone();

@@ -43,6 +43,14 @@ pub enum Refusal {
         /// The topic that has nearly the same.
         other: TopicName,
     },
+    /// Its partitions would have the folders of another topic's.
+    #[error("Topic '{name}' collides with existing topic: {other}. The broker's file system does not tell upper from lower case.")]
+    SameFolders {
+        /// The name.
+        name: String,
+        /// The topic that has it in another case.
+        other: String,
+    },
     /// The name is the broker's own.
     #[error("Creation of internal topic {name} is prohibited.")]
     Reserved {

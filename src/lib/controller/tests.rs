@@ -103,7 +103,8 @@ impl Bench {
             *ids_made += 1;
             Uuid::from_bytes([*ids_made; 16])
         };
-        let mut rules = Rules { config, fixed, next_index: self.next_index, new_id: &mut new_id, coming_count: self.coming_count };
+        let mut rules =
+            Rules { config, fixed, next_index: self.next_index, new_id: &mut new_id, coming_count: self.coming_count, folds_case: false };
         let decision = decide(&self.image, command, &mut rules);
         self.next_index += u64::from(!decision.records.is_empty());
         decision

@@ -221,7 +221,8 @@ impl CompactJob {
         if let Some(last) = taken.last() {
             // Records without a timestamp are as old as their file.
             let modified = std::fs::metadata(Kind::Log.path(&self.folder, last.base))?.modified()?;
-            File::open(Kind::Log.path(work, segment.base))?.set_modified(modified)?;
+            // Where a mount gives all files to another user nobody may set that: they are kept longer then.
+            let _ = File::open(Kind::Log.path(work, segment.base))?.set_modified(modified);
         }
         sync_segment(work, segment.base)?;
         sync_folder(work)?;

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use super::Removal;
-use crate::os::{LockFile, boot_id, even_if_full, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{LockFile, ReadMap, boot_id, even_if_full, replace_file, sync_all, sync_folder, write_file};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
 const LOCK: &str = ".lock";
@@ -55,6 +55,12 @@ pub enum FolderError {
     /// Another process works in it.
     #[error("{} is in use by another process", path.display())]
     Locked {
+        /// The folder.
+        path: PathBuf,
+    },
+    /// Logs and indexes are written and read through maps.
+    #[error("the file system of {} maps no files (mmap): give a folder on another one (--data), or mount it with a cache", path.display())]
+    NoMaps {
         /// The folder.
         path: PathBuf,
     },
@@ -136,6 +142,7 @@ pub struct DataFolder {
     /// Its device and inode.
     identity: (u64, u64),
     shutdown: Shutdown,
+    folds_case: bool,
     /// The disk failed to keep what it was given.
     is_failing: AtomicBool,
     /// The folder itself, and the file that Apache Kafka looks at.
@@ -156,7 +163,8 @@ impl DataFolder {
             false => Shutdown::PowerLost,
         };
         let identity = identity_of(path).map_err(io_at(path))?;
-        Ok(DataFolder { path: path.to_owned(), identity, shutdown, is_failing: AtomicBool::new(false), _locks: [own, lock] })
+        let folds_case = path.join(LOCK.to_uppercase()).exists();
+        Ok(DataFolder { path: path.to_owned(), identity, shutdown, folds_case, is_failing: AtomicBool::new(false), _locks: [own, lock] })
     }
 
     /// Fails where its path does not lead to it any more: it was moved or deleted, or its volume is not mounted. Whatever is written there
@@ -182,6 +190,19 @@ impl DataFolder {
     /// How the last run ended.
     pub fn shutdown(&self) -> Shutdown {
         self.shutdown
+    }
+
+    /// Whether its file system takes `a` and `A` for one name, as those of macOS and Windows do, also where they are shared with Linux.
+    pub fn folds_case(&self) -> bool {
+        self.folds_case
+    }
+
+    /// Fails where its file system maps no files, which would show only once records are there. `meta.properties` has to be written.
+    pub fn check_maps(&self) -> Result<(), FolderError> {
+        match ReadMap::open(&self.path.join(META), 1) {
+            Err(error) if error.raw_os_error() == Some(nix::libc::ENODEV) => Err(FolderError::NoMaps { path: self.path.clone() }),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Where the log of a partition is, or will be.

@@ -45,6 +45,8 @@ fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
     if sync {
         file.sync_all()?;
     }
+    // A folder that Windows shares may rename no open file.
+    drop(file);
     fs::rename(&name, path)
 }
 
@@ -116,7 +118,8 @@ impl LockFile {
     pub fn take(path: &Path) -> io::Result<Option<LockFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(take_posix(&file)?.then_some(LockFile { _file: file })),
+            // NFS and SMB make one kind of the two, so that what is in the way may be the lock that was just taken.
+            Ok(()) => Ok((take_posix(&file)? || file.unlock().and_then(|()| take_posix(&file))?).then_some(LockFile { _file: file })),
             Err(fs::TryLockError::WouldBlock) => Ok(None),
             Err(fs::TryLockError::Error(error)) => Err(error),
         }

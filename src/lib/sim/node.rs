@@ -478,7 +478,7 @@ impl Node {
         for (command, asker) in &batch {
             let mut new_id = || Uuid::from_random(around.random.u128(..).to_be_bytes());
             let next_index = run.quorum.next_index();
-            let mut rules = Rules { config: &config, fixed: &fixed, next_index, new_id: &mut new_id, coming_count: 0 };
+            let mut rules = Rules { config: &config, fixed: &fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
             let decision = controller::decide(&image, command, &mut rules);
             for record in &decision.records {
                 image.apply(record);

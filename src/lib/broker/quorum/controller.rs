@@ -336,8 +336,8 @@ impl Term<'_> {
         for waiting in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
-            let fixed = &self.node.metadata.fixed;
-            let mut rules = Rules { config: &settings, fixed, next_index: index, new_id: &mut new_id, coming_count };
+            let (fixed, folds_case) = (&self.node.metadata.fixed, self.node.folder.folds_case());
+            let mut rules = Rules { config: &settings, fixed, next_index: index, new_id: &mut new_id, coming_count, folds_case };
             let Decision { records: more, reply } = decide(&image, &waiting.command, &mut rules);
             more.iter().for_each(|record| image.apply(record));
             records.extend(more);
