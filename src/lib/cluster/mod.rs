@@ -258,7 +258,7 @@ impl Cluster {
         self.state.nodes.iter().try_for_each(start::data_is_free)?;
         // Data that an older state knew of lie beside it.
         let here = recover::data_in(self.home.folder()).into_iter().map(|id| self.home.folder().join(format!("node-{id}")));
-        // A decommission that was broken off has left those of a node that the state has no more.
+        // A decommission that was broken off has left those of a node that the state has no more. Others' may lie beside them.
         let folder = self.state.data_folder().unwrap_or(self.home.folder());
         let cluster_id = self.state.nodes.iter().find_map(|node| data::cluster_id(&node.data));
         let beside = recover::data_in(folder).into_iter().map(|id| folder.join(format!("node-{id}")));
@@ -266,9 +266,8 @@ impl Cluster {
             beside.filter(|data| cluster_id.is_some() && data::cluster_id(data) == cluster_id && !data::is_locked(data)).collect();
         // Older versions let another cluster have the same data.
         let is_shared = |data: &PathBuf| data.parent().is_some_and(|folder| recover::owner_of(folder, &self.home).is_some());
-        for data in
-            gone.into_iter().chain(self.state.nodes.iter().map(|node| node.data.clone())).chain(here).filter(|data| !is_shared(data))
-        {
+        let noted = self.state.nodes.iter().map(|node| node.data.clone());
+        for data in gone.into_iter().chain(noted).chain(here).filter(|data| !is_shared(data)) {
             data::remove(&data)?;
             if let Some(parent) = data.parent().filter(|parent| *parent != self.home.folder()) {
                 // It was made for the nodes if nothing else is in it; if something is, it stays.
