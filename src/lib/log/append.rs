@@ -316,7 +316,7 @@ impl Log {
     pub(super) fn roll(&mut self, now: WallMs) -> io::Result<()> {
         let folder = Arc::clone(&self.folder);
         assert!(self.active().base < self.end, "an empty segment is never rolled");
-        // The disk learns how long this one is before it can learn that another follows.
+        // Where it can, the disk learns how long this one is before it learns that another follows.
         self.append_open()?.seal()?;
         // Where it cannot be made, the next roll tries again.
         self.has_gapless_note = self.has_gapless_note || std::fs::File::create(Kind::Gapless.path(&folder, self.active().base)).is_ok();

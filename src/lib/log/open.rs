@@ -85,6 +85,7 @@ struct Listing {
     has_spare: bool,
     /// From which segments on earlier starts were making indexes when they ended.
     reindexing: BTreeSet<Offset>,
+    /// See [`Kind::Gapless`].
     gapless_from: Option<Offset>,
     /// What an earlier run was about to delete, or had not finished.
     odd: Vec<PathBuf>,

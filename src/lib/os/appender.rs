@@ -447,7 +447,8 @@ impl Appender {
     }
 
     /// Ends the file, which another one follows. The disk learns of its length first: after a power cut a file that is shorter than it was would
-    /// look whole, and what it lacks like a gap in the log. A length that the disk knows shows what is missing as zeros.
+    /// look whole, and what it lacks like a gap in the log. A length that the disk knows shows what is missing as zeros. That holds
+    /// on ext4 alone: XFS and btrfs would need a sync for it.
     pub fn seal(&mut self) -> io::Result<()> {
         self.cut_tail()?;
         let Some(last) = self.end.checked_sub(1) else { return Ok(()) };

@@ -20,7 +20,7 @@ impl ReadMap {
     /// Maps up to `capacity` bytes of the file at `path`, 1 at least.
     pub fn open(path: &Path, capacity: usize) -> io::Result<ReadMap> {
         let file = File::open(path)?;
-        // SAFETY: the files mapped here are indexes. Only this process writes them (the folder is locked),
+        // SAFETY: the files whose maps are read are indexes. Only this process writes them (the folder is locked),
         // only by appending, and it never shortens them while a map exists: their owner drops the map before it cuts. Bytes past the
         // end of the file are never touched, because `written` takes the length that the owner knows to be in the file.
         let map = unsafe { MmapOptions::new().len(capacity.max(1)).map(&file)? };
