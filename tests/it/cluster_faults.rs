@@ -418,3 +418,47 @@ fn a_paused_node_is_no_reason_for_an_unclean_election() {
     let up = place.ended("up -d").good();
     assert!(!up.stderr.contains("--unclean"), "{up:?}");
 }
+
+/// Kills node 3 and gives its data folder, of which its next start thinks that a power cut left it, before anything was noted as synced.
+fn cut_power_of_third(trio: &Trio) -> PathBuf {
+    trio.place.cluster("kill 3").good();
+    let data = trio.place.clusters().join("dev/node-3");
+    fs::remove_file(data.join("klog-boot")).unwrap();
+    fs::write(data.join("recovery-point-offset-checkpoint"), "0\n0\n").unwrap();
+    data
+}
+
+/// What node 3 serves of `t` once it is back and has to lead.
+fn values_of_third(trio: &Trio) -> Vec<String> {
+    trio.place.cluster("start 3").good();
+    trio.comes_to(1, "t", "it is in sync", isr_is(&[1, 2, 3]));
+    trio.place.cluster("elect").good();
+    trio.comes_to(3, "t", "it leads", |partition| partition.leader_id == 3);
+    until("it knows what is committed", LONG, || Some(trio.values(3, "t")).filter(|values| !values.is_empty()))
+}
+
+#[test]
+fn a_replica_that_a_power_cut_left_a_hole_copies_it_again() {
+    let trio = Trio::start(&["auto.leader.rebalance.enable=false"]);
+    // No two of the records find room in one segment.
+    trio.create("t", &[3, 1, 2], &[("segment.bytes", "1048576"), ("retention.ms", "-1")]);
+    let values = ["a", "b", "c"].map(|letter| letter.repeat(600_000));
+    values.iter().for_each(|value| assert_eq!(trio.produce(3, "t", -1, value.as_bytes()), ErrorCode::None));
+    let first = cut_power_of_third(&trio).join("t-0/00000000000000000000.log");
+    fs::write(&first, "").unwrap();
+    assert!(values_of_third(&trio).first() == values.first(), "it lacks the first record");
+}
+
+#[test]
+fn a_replica_whose_id_a_power_cut_took_brings_no_records_into_the_next_topic_of_its_name() {
+    let trio = Trio::start(&["auto.leader.rebalance.enable=false"]);
+    trio.create("t", &[3, 1, 2], &[]);
+    assert_eq!(trio.produce(3, "t", -1, b"old"), ErrorCode::None);
+    fs::write(cut_power_of_third(&trio).join("t-0/partition.metadata"), "").unwrap();
+    trio.comes_to(1, "t", "it is missed", isr_is(&[1, 2]));
+    trio.place.klog(&["topic", "delete", "t", "-y"]).good();
+    trio.place.klog(&["topic", "create", "t", "--assign", "3:1:2"]).good();
+    trio.comes_to(1, "t", "another leads", |partition| partition.leader_id == 1);
+    assert_eq!(trio.produce(1, "t", -1, b"new"), ErrorCode::None);
+    assert_eq!(values_of_third(&trio), ["new"]);
+}
