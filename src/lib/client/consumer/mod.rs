@@ -159,6 +159,12 @@ impl Consumer {
         self.board.state().control_shown = shown;
     }
 
+    /// Has fetches from now on ask each partition for no more bytes than that, where `max.partition.fetch.bytes` is more: for who has to keep
+    /// something of every partition. A larger batch still comes, whole.
+    pub fn fetch_at_most(&mut self, partition_bytes_max: usize) {
+        self.board.state().partition_bytes_max = i32::try_from(partition_bytes_max).ok();
+    }
+
     /// Reads exactly these partitions from now on. Fails where one does not exist.
     pub async fn assign(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;

@@ -161,6 +161,7 @@ impl Reader {
         let (mut lost, mut reborn) = (Vec::new(), BTreeSet::new());
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
+        let bytes_max = self.board.config.partition_bytes_max.min(state.partition_bytes_max.unwrap_or(i32::MAX));
         let unreachable = state.unreachable.clone();
         let patience = state.patience.map(|limit| if state.unreachable.is_some() { limit.min(GONE_MAX) } else { limit });
         for (tp, reading) in &mut state.partitions {
@@ -204,7 +205,7 @@ impl Reader {
                 offset,
                 leader_epoch: partition.epoch,
                 last_epoch: reading.last_epoch,
-                bytes_max: self.board.config.partition_bytes_max,
+                bytes_max,
             };
             by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
         }

@@ -44,6 +44,8 @@ pub(super) struct State {
     /// What the caller was told to give up: from its next poll on nothing of it comes.
     given_up: BTreeSet<TopicPartition>,
     pub(super) control_shown: bool,
+    /// A limit of the caller's beside that of the settings.
+    pub(super) partition_bytes_max: Option<i32>,
     /// How long a partition may be unreadable before it is given up.
     pub(super) patience: Option<Duration>,
     /// Who was asked for metadata in vain, where nobody answered the last time.
@@ -135,6 +137,7 @@ impl Board {
             undealt: 0,
             given_up: BTreeSet::new(),
             control_shown: false,
+            partition_bytes_max: None,
             patience: None,
             unreachable: None,
             group_trouble: None,

@@ -1,6 +1,7 @@
 //! Records that wait for their turn, with bytes of their own: the last ones of a topic, and partitions that are merged by time.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use klog::client::{ConsumerRecord, Fetched};
@@ -9,8 +10,14 @@ use klog::types::{Offset, TopicPartition};
 use super::printer::{facts, marks_of};
 use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
-/// More than that of one partition is not read ahead.
+/// What all partitions that are merged share. One that has more than its part waiting is not read on.
+const HELD_BYTES_MAX: usize = 32 << 20;
+/// The largest such part.
 const PARTITION_BYTES_MAX: usize = 4 << 20;
+/// The smallest: with less, fetches cost more than what they bring.
+const PARTITION_BYTES_MIN: usize = 32 << 10;
+/// While more is at hand, a round looks at no more partitions than this for each that was heard of since the last one.
+const PARTITIONS_PER_NEWS: usize = 8;
 /// How long others wait for a partition that has more and gives nothing: its leader may stand still.
 const BEHIND_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -38,6 +45,13 @@ impl Held {
             headers: record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),
             marks: marks_of(from),
         }
+    }
+
+    /// One without key, value or headers.
+    #[cfg(test)]
+    pub fn bare(offset: i64, timestamp: i64) -> Held {
+        let (offset, batch, marks) = (super::sample::offset(offset), BatchFacts::default(), Marks::default());
+        Held { offset, timestamp, batch, key: None, value: None, headers: Vec::new(), marks }
     }
 
     /// Lends it as it is shown.
@@ -79,6 +93,8 @@ pub struct Merge {
     /// How long more was waited for, all in all. By this clock grows old what is held: it stands still while stdout is slow, when nobody
     /// can say that a partition is quiet.
     waited: Duration,
+    /// How often a partition has moved on since the last round.
+    heard_count: usize,
 }
 
 #[derive(Debug, Default)]
@@ -111,19 +127,10 @@ impl Merge {
 
     /// A partition has moved on, whether or not there is something to show for it.
     pub fn heard(&mut self, tp: &TopicPartition) {
+        self.heard_count += 1;
         if let Some(queue) = self.waiting.get_mut(tp) {
             queue.missed_since = None;
         }
-    }
-
-    /// Whether one of the partitions that are `behind` their leaders has nothing here, and is still waited for.
-    pub fn misses(&mut self, behind: &[&TopicPartition]) -> bool {
-        let mut misses = false;
-        for tp in behind {
-            let queue = self.waiting.entry((*tp).clone()).or_default();
-            misses |= queue.items.is_empty() && self.waited < *queue.missed_since.get_or_insert(self.waited) + BEHIND_WAIT_MAX;
-        }
-        misses
     }
 
     /// Whether a record waits for its turn.
@@ -136,38 +143,39 @@ impl Merge {
         self.waited += time;
     }
 
-    /// The next in order of time. While one of the `open` partitions has nothing here, its next record may be the oldest: then there is
-    /// none, until something was held for `wait_max`; without that, however long it takes.
-    pub fn next(&mut self, open: &BTreeSet<TopicPartition>, wait_max: Option<Duration>) -> Option<(TopicPartition, Item)> {
-        let is_empty = |tp: &TopicPartition| self.waiting.get(tp).is_none_or(|queue| queue.items.is_empty());
-        let is_old = |queue: &Queue| queue.items.front().zip(wait_max).is_some_and(|((came, _), max)| *came + max <= self.waited);
-        if open.iter().any(is_empty) && !self.waiting.values().any(is_old) {
-            return None;
-        }
-        self.pop()
+    /// Whether enough was heard for a round to be worth its look at each partition.
+    pub fn is_due(&self) -> bool {
+        self.waiting.len() <= self.heard_count * PARTITIONS_PER_NEWS
     }
 
-    /// What is known to come first among those that have something.
-    fn pop(&mut self) -> Option<(TopicPartition, Item)> {
-        let age = |queue: &Queue| match queue.items.front()? {
-            (_, Item::Record(held)) => Some(held.timestamp),
-            (_, Item::Passed(_)) => Some(i64::MIN),
-        };
-        let (_, tp) = self.waiting.iter().filter_map(|(tp, queue)| Some((age(queue)?, tp))).min()?;
-        let tp = tp.clone();
-        let queue = self.waiting.get_mut(&tp)?;
-        let (_, item) = queue.items.pop_front()?;
-        if let Item::Record(held) = &item {
-            queue.bytes_len -= held.bytes_len();
+    /// Takes what has its turn, in order of time.
+    pub fn round<'a>(&'a mut self, awaited: Awaited<'a>) -> Round<'a> {
+        self.heard_count = 0;
+        for tp in &awaited.behind {
+            if !self.waiting.contains_key(tp) {
+                self.waiting.insert((*tp).clone(), Queue::default());
+            }
         }
-        Some((tp, item))
+        let is_dry = awaited.open.iter().any(|tp| !self.waiting.contains_key(tp));
+        let mut round =
+            Round { awaited, now: self.waited, queues: Vec::new(), heads: BinaryHeap::new(), is_dry, misses: false, old_count: 0 };
+        round.queues.extend(&mut self.waiting);
+        (0..round.queues.len()).for_each(|at| round.look_at(at));
+        round
     }
 
-    /// Which partitions have enough waiting, and which have room again.
-    pub fn turned(&mut self) -> Vec<(TopicPartition, bool)> {
+    /// How many bytes may wait of each partition, where `coming_count` of them have more to give.
+    pub fn share(&self, coming_count: usize) -> usize {
+        let holding_count = self.waiting.values().filter(|queue| 0 < queue.bytes_len).count();
+        // In steps, for fetch sessions name every partition again when it changes.
+        (HELD_BYTES_MAX / holding_count.max(coming_count).next_power_of_two()).clamp(PARTITION_BYTES_MIN, PARTITION_BYTES_MAX)
+    }
+
+    /// Which partitions have their `share` waiting, and which have room again.
+    pub fn turned(&mut self, share: usize) -> Vec<(TopicPartition, bool)> {
         let mut turned = Vec::new();
         for (tp, queue) in &mut self.waiting {
-            let full = if queue.paused { PARTITION_BYTES_MAX / 2 < queue.bytes_len } else { PARTITION_BYTES_MAX < queue.bytes_len };
+            let full = if queue.paused { share / 2 < queue.bytes_len } else { share < queue.bytes_len };
             if full != queue.paused {
                 queue.paused = full;
                 turned.push((tp.clone(), full));
@@ -182,6 +190,76 @@ impl Merge {
     }
 }
 
+/// The partitions whose next record may be the oldest: while one of them has nothing here, the others wait.
+#[derive(Debug)]
+pub struct Awaited<'a> {
+    /// For these until something was held for `wait_max`; without that, however long it takes.
+    pub open: &'a BTreeSet<TopicPartition>,
+    pub wait_max: Option<Duration>,
+    /// Their leaders have more: for these as long as they move on.
+    pub behind: BTreeSet<&'a TopicPartition>,
+}
+
+/// What [`Merge::round`] gives. It looks at all partitions once, and then at the one that it takes from.
+#[derive(Debug)]
+pub struct Round<'a> {
+    awaited: Awaited<'a>,
+    now: Duration,
+    queues: Vec<(&'a TopicPartition, &'a mut Queue)>,
+    /// The time of what comes first in each of the queues, and its place among them.
+    heads: BinaryHeap<Reverse<(i64, usize)>>,
+    /// Whether an open partition has nothing here.
+    is_dry: bool,
+    /// Whether one that is behind has nothing here, and is still waited for.
+    misses: bool,
+    /// Heads that have waited long enough.
+    old_count: usize,
+}
+
+impl Round<'_> {
+    fn look_at(&mut self, at: usize) {
+        let Some((tp, queue)) = self.queues.get_mut(at) else { return };
+        let Some((came, item)) = queue.items.front() else {
+            self.is_dry = self.is_dry || self.awaited.open.contains(tp);
+            self.misses |= self.awaited.behind.contains(tp) && self.now < *queue.missed_since.get_or_insert(self.now) + BEHIND_WAIT_MAX;
+            return;
+        };
+        let (came, time) = match item {
+            Item::Record(held) => (*came, held.timestamp),
+            Item::Passed(_) => (*came, i64::MIN),
+        };
+        self.heads.push(Reverse((time, at)));
+        self.old_count += usize::from(self.is_old(came));
+    }
+
+    fn is_old(&self, came: Duration) -> bool {
+        self.awaited.wait_max.is_some_and(|wait_max| came + wait_max <= self.now)
+    }
+}
+
+impl<'a> Iterator for Round<'a> {
+    type Item = (&'a TopicPartition, Item);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.misses || self.is_dry && self.old_count == 0 {
+            return None;
+        }
+        let Reverse((_, at)) = self.heads.pop()?;
+        let (tp, queue) = self.queues.get_mut(at)?;
+        let (tp, (came, item)) = (*tp, queue.items.pop_front()?);
+        if let Item::Record(held) = &item {
+            queue.bytes_len -= held.bytes_len();
+        }
+        // Room that was needed once is not kept for each of thousands of partitions.
+        if queue.items.is_empty() {
+            queue.items = VecDeque::new();
+        }
+        self.old_count -= usize::from(self.is_old(came));
+        self.look_at(at);
+        Some((tp, item))
+    }
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -189,28 +267,29 @@ mod tests {
     use super::*;
 
     fn record(offset: i64, timestamp: i64) -> Item {
-        Item::Record(Held {
-            offset: Offset::new(offset).unwrap(),
-            timestamp,
-            batch: BatchFacts::default(),
-            key: None,
-            value: None,
-            headers: Vec::new(),
-            marks: Marks::default(),
-        })
+        Item::Record(Held::bare(offset, timestamp))
     }
 
     const WAIT: Duration = Duration::from_millis(200);
 
     fn all(merge: &mut Merge, open: &[TopicPartition], wait_max: Option<Duration>) -> Vec<(i32, i64)> {
-        let mut seen = Vec::new();
-        while let Some((tp, item)) = merge.next(&open.iter().cloned().collect(), wait_max) {
-            match item {
-                Item::Record(held) => seen.push((tp.partition.get(), held.offset.get())),
-                Item::Passed(_) => {}
-            }
-        }
-        seen
+        taken(merge.round(Awaited { open: &open.iter().cloned().collect(), wait_max, behind: BTreeSet::new() }))
+    }
+
+    fn taken(round: Round<'_>) -> Vec<(i32, i64)> {
+        let record = |(tp, item): (&TopicPartition, Item)| match item {
+            Item::Record(held) => Some((tp.partition.get(), held.offset.get())),
+            Item::Passed(_) => None,
+        };
+        round.filter_map(record).collect()
+    }
+
+    fn large(offset: i64, bytes_len: usize) -> Item {
+        Item::Record(Held { value: Some(vec![0; bytes_len]), ..Held::bare(offset, offset) })
+    }
+
+    fn take(merge: &mut Merge, count: usize) {
+        merge.round(Awaited { open: &BTreeSet::new(), wait_max: None, behind: BTreeSet::new() }).take(count).for_each(drop);
     }
 
     #[test]
@@ -249,14 +328,19 @@ mod tests {
     #[test]
     fn a_partition_that_has_more_is_waited_for_while_it_moves_on() {
         let mut merge = Merge::default();
-        merge.push(&tp(0), record(0, 10));
-        assert!(!merge.misses(&[&tp(0)]));
+        let both = BTreeSet::from([tp(0), tp(1)]);
+        let awaited = || Awaited { open: &both, wait_max: Some(Duration::ZERO), behind: both.iter().collect() };
+        (0..2).for_each(|offset| merge.push(&tp(0), record(offset, 10)));
         for _ in 0..3 {
             merge.heard(&tp(1));
-            assert!(merge.misses(&[&tp(0), &tp(1)]));
+            assert_eq!(taken(merge.round(awaited())), []);
             merge.waits(BEHIND_WAIT_MAX);
         }
-        assert!(!merge.misses(&[&tp(0), &tp(1)]), "its leader stands still");
+        assert_eq!(taken(merge.round(awaited())), [(0, 0), (0, 1)], "its leader stands still");
+        merge.heard(&tp(1));
+        merge.push(&tp(0), record(2, 20));
+        merge.push(&tp(1), record(0, 15));
+        assert_eq!(taken(merge.round(awaited())), [(1, 0)], "it has run dry amid the round");
     }
 
     #[test]
@@ -270,16 +354,35 @@ mod tests {
     #[test]
     fn a_partition_far_ahead_is_paused_until_it_is_half_empty() {
         let mut merge = Merge::default();
-        let big = |offset| match record(offset, offset) {
-            Item::Record(held) => Item::Record(Held { value: Some(vec![0; 1 << 20]), ..held }),
-            passed @ Item::Passed(_) => passed,
-        };
-        (0..4).for_each(|offset| merge.push(&tp(0), big(offset)));
-        assert_eq!(merge.turned(), [(tp(0), true)]);
-        merge.pop();
-        assert_eq!(merge.turned(), []);
-        merge.pop();
-        merge.pop();
-        assert_eq!(merge.turned(), [(tp(0), false)]);
+        (0..4).for_each(|offset| merge.push(&tp(0), large(offset, 1 << 20)));
+        let share = merge.share(1);
+        assert_eq!(merge.turned(share), [(tp(0), true)]);
+        take(&mut merge, 1);
+        assert_eq!(merge.turned(share), []);
+        take(&mut merge, 2);
+        assert_eq!(merge.turned(share), [(tp(0), false)]);
+    }
+
+    #[test]
+    fn many_partitions_share_the_memory_and_quiet_ones_take_none() {
+        let mut merge = Merge::default();
+        assert_eq!([1, 256, 100_000].map(|coming_count| merge.share(coming_count)), [4 << 20, 128 << 10, 32 << 10]);
+        (0..256).for_each(|partition| merge.push(&tp(partition), large(0, 128 << 10)));
+        assert_eq!(merge.turned(merge.share(0)).len(), 256);
+        take(&mut merge, 255);
+        assert_eq!(merge.share(0), 4 << 20);
+    }
+
+    #[test]
+    fn a_round_over_many_partitions_waits_for_news_of_several() {
+        let mut merge = Merge::default();
+        (0..80).for_each(|partition| merge.push(&tp(partition), record(0, 0)));
+        let due = (0..10).map(|partition| {
+            merge.heard(&tp(partition));
+            merge.is_due()
+        });
+        assert_eq!(due.filter(|is_due| *is_due).count(), 1);
+        take(&mut merge, 0);
+        assert!(!merge.is_due());
     }
 }

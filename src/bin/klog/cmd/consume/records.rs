@@ -1,6 +1,6 @@
 //! The way of fetched records to stdout, at once or when it is their turn, and how far that counts as read. Must never know who gave us a partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use klog::types::{Offset, TopicPartition};
 
 use super::ends::Plan;
 use super::handed::{Passed, Until};
-use super::held::{Held, Item, Merge};
+use super::held::{Awaited, Held, Item, Merge};
 use super::{POLL, Reading, Stopped};
 
 /// Why records that are at hand are not printed.
@@ -107,25 +107,30 @@ impl Reading<'_> {
         if plan.reached(tp, fetched.next_offset()) {
             self.consumer.pause(tp);
         }
-        self.emit(count, plan, false)
+        if merge.is_due() { self.emit(count, plan, false) } else { Ok(false) }
     }
 
     /// Prints held records whose turn it is; `all`: every one. Up to an end, all partitions are waited for. Gives whether the count is full.
     pub(super) fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
+        let Some(mut merge) = self.merge.take() else { return Ok(false) };
+        let full = self.emit_from(&mut merge, count, plan, all);
+        self.merge = Some(merge);
+        full
+    }
+
+    fn emit_from(&mut self, merge: &mut Merge, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
         let wait_max = if all { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL) };
         // Silence says that a partition has nothing older only once all that it had was read.
-        let is_awaited = !all && !plan.has_end() && self.merge.is_some();
-        let behind: Vec<_> = plan.open().iter().filter(|tp| is_awaited && self.consumer.is_behind(tp)).collect();
-        while let Some(merge) = &mut self.merge
-            && !merge.misses(&behind)
-            && let Some((tp, item)) = merge.next(plan.open(), wait_max)
-        {
-            let index = self.out.index(&tp);
+        let is_awaited = !all && !plan.has_end();
+        let behind: BTreeSet<_> = plan.open().iter().filter(|tp| is_awaited && self.consumer.is_behind(tp)).collect();
+        let coming_count = if plan.has_end() { plan.open().len() } else { behind.len() };
+        for (tp, item) in merge.round(Awaited { open: plan.open(), wait_max, behind }) {
+            let index = self.out.index(tp);
             match item {
                 Item::Passed(next) => self.out.passed(index, next),
                 Item::Record(held) => {
-                    held.see(&tp, |row| self.printer.print_row(self.out.buffer(), row));
-                    match self.printed(&tp, index, held.offset.next(), count)? {
+                    held.see(tp, |row| self.printer.print_row(self.out.buffer(), row));
+                    match self.printed(tp, index, held.offset.next(), count)? {
                         Some(Left::Full) => return Ok(true),
                         // Who has read all up to its end polls no more, and so hears of no rebalance.
                         Some(Left::Revoked) if !all => break,
@@ -134,7 +139,9 @@ impl Reading<'_> {
                 }
             }
         }
-        for (tp, is_full) in self.merge.as_mut().map(Merge::turned).unwrap_or_default() {
+        let share = merge.share(coming_count);
+        self.consumer.fetch_at_most(share);
+        for (tp, is_full) in merge.turned(share) {
             // One that came to its end stays paused.
             if is_full {
                 self.consumer.pause(&tp)
@@ -147,7 +154,6 @@ impl Reading<'_> {
 
     /// Nothing came: at once, or, where that was so before, for a while. What can be written is.
     pub(super) fn idle(&mut self, count: Option<u64>, plan: &mut Plan, for_long: bool) -> anyhow::Result<bool> {
-        let mut full = false;
         if for_long {
             // Records up to the end may have been deleted since it was pinned: then none will ever show that it is reached.
             let reached: Vec<_> = plan.open().iter().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect();
@@ -161,8 +167,8 @@ impl Reading<'_> {
                 plan.heard_end(&tp, self.consumer.end_heard(&tp));
                 plan.reached(&tp, next);
             }
-            full = self.emit(count, plan, false)?;
         }
+        let full = self.emit(count, plan, false)?;
         self.hand_over(Until::Written)?;
         Ok(full)
     }

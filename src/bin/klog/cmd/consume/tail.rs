@@ -16,6 +16,10 @@ use crate::cmd::place::Ends;
 use crate::exit::Failure;
 use crate::session::{LEADERLESS_MAX, Session};
 
+/// So many records are read at first, of all partitions together, if not twice what is asked for. Where there are few partitions each gives N
+/// then, whatever the clocks of its producers said; of thousands that would be gigabytes.
+const FIRST_RECORDS_COUNT: usize = 10_000;
+
 /// What is known of the ends of partitions.
 pub struct Windows {
     count: usize,
@@ -51,17 +55,19 @@ impl Windows {
 
     /// Chooses the next windows. Gives what to read in each partition that has to be read further back.
     fn next(&mut self) -> BTreeMap<TopicPartition, Range<Offset>> {
-        let oldest = self.oldest_kept();
+        let oldest = self.oldest_kept().map(|(time, tp, offset)| (time, tp.clone(), offset));
+        let first = FIRST_RECORDS_COUNT.max(self.count.saturating_mul(2)).div_ceil(self.partitions.len().max(1)).min(self.count);
         let mut asked = BTreeMap::new();
         for (tp, window) in &mut self.partitions {
             if self.count <= window.last.len() || window.start <= window.log_start {
                 continue;
             }
             // With enough younger ones elsewhere, those before its own oldest are of no use.
-            if oldest.is_some_and(|oldest| window.last.front().is_some_and(|held| held.timestamp < oldest)) {
+            let own = window.last.front().map(|held| (held.timestamp, tp, held.offset));
+            if own.zip(oldest.as_ref()).is_some_and(|(own, (time, tp, offset))| own < (*time, tp, *offset)) {
                 continue;
             }
-            let wanted = self.count.max(usize::try_from((window.end - window.start).get()).unwrap_or(usize::MAX));
+            let wanted = first.max(usize::try_from((window.end - window.start).get()).unwrap_or(usize::MAX));
             let before = (window.start - window.log_start).get().min(i64::try_from(wanted).unwrap_or(i64::MAX));
             window.from = window.start + RecordCount::new(-before);
             asked.insert(tp.clone(), window.from..window.start);
@@ -69,11 +75,12 @@ impl Windows {
         asked
     }
 
-    /// The time of the oldest of the last N, where there are so many.
-    fn oldest_kept(&self) -> Option<i64> {
-        let mut times: Vec<i64> = self.partitions.values().flat_map(|window| &window.last).map(|held| held.timestamp).collect();
-        times.sort_unstable();
-        times.len().checked_sub(self.count.max(1)).and_then(|at| times.get(at)).copied()
+    /// The oldest of the last N, where there are so many. Of one millisecond those of the last partition count as the youngest.
+    fn oldest_kept(&self) -> Option<(i64, &TopicPartition, Offset)> {
+        let all = self.partitions.iter().flat_map(|(tp, window)| window.last.iter().map(move |held| (held.timestamp, tp, held.offset)));
+        let mut all: Vec<_> = all.collect();
+        let at = all.len().checked_sub(self.count.max(1))?;
+        Some(*all.select_nth_unstable(at).1)
     }
 
     /// A window was read.
@@ -194,5 +201,40 @@ impl Reading<'_> {
         windows.partitions.entry(tp.clone()).and_modify(|window| window.log_start = window.from);
         self.fail(&tp, why, &mut super::Plan::default())?;
         Ok((tp, Offset::new(i64::MAX).unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::super::sample::tp;
+    use super::*;
+
+    /// Finds the last 1,000 of 500 partitions with 2,000 records each, and says how many it read for that.
+    fn records_read(time_of: fn(i32, i64) -> i64) -> usize {
+        let end = Offset::new(2_000).unwrap();
+        let window = || Window { log_start: Offset::ZERO, end, start: end, from: end, last: VecDeque::new(), fresh: VecDeque::new() };
+        let mut windows = Windows { count: 1_000, partitions: (0..500).map(|partition| (tp(partition), window())).collect() };
+        let mut read_count = 0;
+        while let Some(asked) = Some(windows.next()).filter(|asked| !asked.is_empty()) {
+            for (tp, range) in asked {
+                let records = (range.start.get()..range.end.get()).map(|offset| Held::bare(offset, time_of(tp.partition.get(), offset)));
+                windows.partitions.get_mut(&tp).unwrap().fresh.extend(records.inspect(|_| read_count += 1));
+                windows.read(&tp);
+            }
+        }
+        let all = (0..500).flat_map(|partition| (0..2_000).map(move |offset| (time_of(partition, offset), partition, offset)));
+        let mut all: Vec<_> = all.collect();
+        all.sort_unstable();
+        let found = windows.finish().0.into_iter().map(|(tp, held)| (held.timestamp, tp.partition.get(), held.offset.get()));
+        assert_eq!(found.collect::<Vec<_>>(), all.split_off(all.len() - 1_000));
+        read_count
+    }
+
+    #[test]
+    fn many_partitions_are_read_no_further_back_than_their_records_count() {
+        assert_eq!(records_read(|_, offset| offset), 10_000, "all are written to in turn");
+        assert_eq!(records_read(|partition, offset| if partition == 7 { 5_000 + offset } else { offset }), 11_260, "one has them all");
+        assert!(records_read(|_, _| 1) < 20_000, "all are of one millisecond");
     }
 }
