@@ -482,3 +482,18 @@ fn a_range_that_is_not_there_yet_has_nothing_from_before_it() {
     ok(&node, &["produce", "t", "-p", "0"], lines(3..=9).as_bytes());
     assert_eq!(reader.ended().1, "7\n");
 }
+
+/// Each gets a multiple of the CPU that it takes, and a part of what a look at all partitions for each one would.
+#[test]
+fn thousands_of_partitions_cost_no_more_than_their_records() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "wide", "-p", "4000"], b"");
+    let input: String = (0..20_000).map(|number| format!("{number}:{number}\n")).collect();
+    ok(&node, &["produce", "wide", "-K", ":"], input.as_bytes());
+    for (words, lines_count) in [("-e", 20_000), ("-e --order time", 20_000), ("-e --order time -g readers", 20_000), ("-e --tail 9", 9)] {
+        let script = format!(r#"ulimit -t 8; exec "$0" -b {} consume wide {words}"#, node.address());
+        let output = Command::new("bash").args(["-c", &script, env!("CARGO_BIN_EXE_klog")]).output().unwrap();
+        assert!(output.status.success(), "{words}: {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
+        assert_eq!(output.stdout.lines().count(), lines_count, "{words}");
+    }
+}

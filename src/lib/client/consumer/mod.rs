@@ -215,6 +215,10 @@ impl Consumer {
             return Err(ClientError::Usage("a member of a group reads what the group gives it"));
         }
         for tp in partitions {
+            // A copy of its topic for each of thousands would take seconds.
+            if self.client.cluster().topics.get(&tp.topic).is_some_and(|topic| topic.partition(tp.partition).is_some()) {
+                continue;
+            }
             let topic = self.client.topic(&tp.topic, false).await?;
             if topic.partition(tp.partition).is_none() {
                 return Err(ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() });

@@ -96,8 +96,9 @@ pub struct Handed {
     /// Whether positions matter: only in a group.
     marked: bool,
     marks: VecDeque<Mark>,
-    partitions: Vec<TopicPartition>,
-    /// Positions that were taken for sure, by index in `partitions`.
+    /// The number of each partition.
+    partitions: BTreeMap<TopicPartition, usize>,
+    /// Positions that were taken for sure, by these numbers.
     taken: BTreeMap<usize, Offset>,
 }
 
@@ -126,20 +127,15 @@ impl Handed {
             records: 0,
             marked,
             marks: VecDeque::new(),
-            partitions: Vec::new(),
+            partitions: BTreeMap::new(),
             taken: BTreeMap::new(),
         }
     }
 
     /// The number under which a partition's records are marked.
     pub fn index(&mut self, tp: &TopicPartition) -> usize {
-        match self.partitions.iter().position(|known| known == tp) {
-            Some(index) => index,
-            None => {
-                self.partitions.push(tp.clone());
-                self.partitions.len() - 1
-            }
-        }
+        let next = self.partitions.len();
+        self.partitions.get(tp).copied().unwrap_or_else(|| *self.partitions.entry(tp.clone()).or_insert(next))
     }
 
     /// Reading of a partition began there: nothing before it is owed to anybody. Once for each partition that is ours.
@@ -270,7 +266,7 @@ impl Handed {
     /// The positions that may be committed now: after the last record that was taken.
     pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         self.see_taken();
-        self.taken.iter().filter_map(|(tp, next)| Some((self.partitions.get(*tp)?.clone(), *next))).collect()
+        self.partitions.iter().filter_map(|(tp, index)| Some((tp.clone(), *self.taken.get(index)?))).collect()
     }
 
     /// A partition was cut there: records behind that which are still on their way say nothing of those that take their offsets.
@@ -282,7 +278,7 @@ impl Handed {
 
     /// Forgets a partition that is no longer ours.
     pub fn forget(&mut self, tp: &TopicPartition) {
-        if let Some(index) = self.partitions.iter().position(|known| known == tp) {
+        if let Some(index) = self.partitions.get(tp).copied() {
             self.taken.remove(&index);
             self.marks.retain(|mark| mark.tp != index);
         }

@@ -220,13 +220,14 @@ impl<'a> Relay<'a> {
                         let cut = self.from.wait(place::cut_ends(self.talk, &self.consumer, ends));
                         self.ends.extend(cut.into_iter().map(|(tp, end)| (tp, Some(end))));
                     }
-                    self.close_reached(|relay, tp| relay.consumer.position(tp));
+                    let ending = self.ends.iter().filter(|(_, end)| end.is_some());
+                    let places: Vec<_> = ending.filter_map(|(tp, _)| Some((tp.clone(), self.consumer.position(tp)?))).collect();
+                    places.into_iter().for_each(|(tp, at)| self.reached(&tp, at));
                 }
                 Some(Event::Records(fetched)) => {
                     idle = false;
                     self.write(&fetched)?;
-                    let next = fetched.next_offset();
-                    self.close_reached(|_, tp| (tp == fetched.tp()).then_some(next));
+                    self.reached(fetched.tp(), fetched.next_offset());
                 }
                 Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } }) if self.end(&tp).is_none() => {
                     // One that was left already may still be told.
@@ -253,12 +254,10 @@ impl<'a> Relay<'a> {
         }
     }
 
-    fn close_reached(&mut self, position: impl Fn(&Self, &TopicPartition) -> Option<Offset>) {
-        let is_reached = |tp: &&TopicPartition| self.end(tp).is_some_and(|end| position(self, tp).is_some_and(|at| end <= at));
-        let reached: Vec<TopicPartition> = self.open.iter().filter(is_reached).cloned().collect();
-        for tp in reached {
-            self.open.remove(&tp);
-            self.consumer.pause(&tp);
+    /// A partition was read up to there: no further, if that is its end.
+    fn reached(&mut self, tp: &TopicPartition, at: Offset) {
+        if self.end(tp).is_some_and(|end| end <= at) && self.open.remove(tp) {
+            self.consumer.pause(tp);
         }
     }
 
