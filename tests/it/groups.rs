@@ -204,6 +204,28 @@ fn offsets_go_with_their_topic() {
     assert_eq!(commit(&mut conn, 6, "", -1), ErrorCode::UnknownTopicOrPartition);
 }
 
+/// As where a coordinator dies amid its tombstones: the next one reads a log without them.
+#[test]
+fn offsets_go_with_a_topic_that_their_coordinator_did_not_see_go() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, kept) = (folder.path().join("data"), folder.path().join("kept"));
+    let (own, one) = (data.join("__consumer_offsets-0"), ["--set", "offsets.topic.num.partitions=1"]);
+    let mut node = Node::open(&data, &one);
+    assert_eq!(commit(&mut connect(&node), 5, "", -1), ErrorCode::None);
+    node.stop();
+    assert!(std::process::Command::new("cp").arg("-r").args([&own, &kept]).status().unwrap().success());
+
+    let mut node = Node::open(&data, &one);
+    let delete = DeleteTopicsRequest { topic_names: vec![TOPIC.to_owned()], timeout_ms: 10_000, ..Default::default() };
+    assert_eq!(Raw::connect(node.address()).unwrap().call(3, &delete).responses[0].error_code, 0);
+    node.stop();
+    std::fs::remove_dir_all(&own).and_then(|()| std::fs::rename(&kept, &own)).unwrap();
+
+    let node = Node::open(&data, &one);
+    let mut conn = Raw::connect(node.address()).unwrap();
+    until("the offset is gone", LONG / 2, || (committed(&mut conn).0 == -1).then_some(()));
+}
+
 /// Sessions end by themselves: the smallest session timeout that may be set here is short, so the test is too.
 #[test]
 fn a_silent_member_is_out_and_the_others_go_on() {

@@ -2,6 +2,7 @@
 //! calls, or what a record looks like on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 use std::sync::Arc;
 
 use super::cluster::ClusterView;
@@ -183,6 +184,13 @@ impl Groups {
         self.groups.get(group).into_iter().flat_map(|group| group.offsets.iter())
     }
 
+    /// The topics in which any group has offsets, as far as their ids were noted.
+    pub fn topics_committed(&self) -> BTreeSet<(&TopicName, TopicId)> {
+        let mut topics = BTreeSet::new();
+        topics.extend(self.groups.values().flat_map(|group| group.offsets.topics()).filter_map(|(topic, id)| Some((topic, id?))));
+        topics
+    }
+
     /// A group at a glance; none if there is no such group, or none in which a member assigns.
     pub fn describe(&self, group: &str) -> Option<Described> {
         self.groups.get(group).filter(|group| group.consumers.is_none()).map(Group::described)
@@ -332,16 +340,20 @@ impl Groups {
 
     fn topics_gone(&mut self, now: Now, topics: &[(TopicName, TopicId)], out: &mut Vec<Effect>) {
         let (groups, mut turn) = self.split(now, out);
-        let mut records = Vec::new();
+        let mut lives: BTreeMap<&TopicName, Vec<TopicId>> = BTreeMap::new();
+        topics.iter().for_each(|(topic, id)| lives.entry(topic).or_default().push(*id));
+        let (under_way, mut records) = (turn.appends.offsets(), Vec::new());
         for group in groups.values() {
-            for (topic, id) in topics {
+            let held: BTreeSet<&TopicName> = group.offsets.topics().map(|(topic, _)| topic).collect();
+            for (topic, id) in held.into_iter().filter_map(|topic| Some(iter::repeat(topic).zip(lives.get(topic)?))).flatten() {
                 // One that is under way for the next topic of that name takes the old one's place by itself, and a tombstone would follow it.
-                let next_topics = |partition: &PartitionIndex| {
-                    let under_way = turn.appends.offset(&group.id, topic, *partition);
-                    under_way.and_then(|committed| committed.topic_id).is_some_and(|under_way| under_way != *id)
+                let is_left = |at: &TopicPartition| {
+                    let last = under_way.get(&(&group.id, at));
+                    last.is_none_or(|last| last.is_some_and(|committed| committed.topic_id.is_none_or(|of| of == *id)))
                 };
-                let gone = group.offsets.in_topic(topic, *id).into_iter().filter(|partition| !next_topics(partition));
-                records.extend(gone.map(|partition| group.tombstone(topic, partition)));
+                let all =
+                    group.offsets.in_topic(topic, *id).into_iter().map(|partition| TopicPartition { topic: topic.clone(), partition });
+                records.extend(all.filter(is_left).map(|at| Record::Offset(group.id.clone(), at, None)));
             }
         }
         append_in_parts(&mut turn, records);
@@ -349,10 +361,10 @@ impl Groups {
 
     fn expire_offsets(&mut self, now: Now, out: &mut Vec<Effect>) {
         let (groups, mut turn) = self.split(now, out);
-        let mut records = Vec::new();
+        let (under_way, mut records) = (turn.appends.groups(), Vec::new());
         for group in groups.values_mut() {
             // What is under way for a group may be newer than what is known of it here; the next look will do.
-            if !turn.appends.touch(&group.id) {
+            if !under_way.contains(&group.id) {
                 records.extend(group.expire(now.wall, turn.rules.offsets_retention_ms));
             }
         }
@@ -394,9 +406,9 @@ impl Groups {
                     group.assigned(&mut turn, generation, &assignments);
                 }
             }
-            Then::Return { group, member, old_leader, may_skip_assignment, before: _ } => {
+            Then::Return { group, returns } => {
                 if let Some((group, mut turn)) = self.split_at(now, &group, out) {
-                    group.returned(&mut turn, &member, old_leader, may_skip_assignment);
+                    group.returned(&mut turn, returns);
                 }
             }
         }
@@ -493,9 +505,9 @@ impl Groups {
                     group.not_assigned(&mut turn, generation, error);
                 }
             }
-            Then::Return { group, member, before, .. } => {
+            Then::Return { group, returns } => {
                 if let Some((group, mut turn)) = self.split_at(now, &group, out) {
-                    group.not_returned(&mut turn, &member, *before, error);
+                    group.not_returned(&mut turn, returns, error);
                 }
             }
         }

@@ -12,6 +12,16 @@ use crate::types::limits::{MEMBER_ID_AWAITED_MS_MAX, MEMBER_ID_PROMISED_MS_MAX};
 /// So much of a client's name stands in the ids of its members.
 const MEMBER_ID_STEM_CHARS_MAX: usize = 1000;
 
+/// A static member that is back under a new id, and has not been told yet.
+#[derive(Debug)]
+pub(super) struct Return {
+    member: MemberId,
+    /// What it was.
+    before: Member,
+    old_leader: Option<MemberId>,
+    may_skip_assignment: bool,
+}
+
 impl Join {
     /// An id for whoever comes without one. A name of full length would make one that no answer and no record can hold.
     pub(super) fn new_id(&self) -> MemberId {
@@ -142,15 +152,11 @@ impl Group {
         }
         match self.phase {
             Phase::Stable if self.members.chosen_protocol() == self.protocol => {
-                let assignments: BTreeMap<_, _> = self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect();
-                let then = Then::Return {
-                    group: self.id.clone(),
-                    member: id,
-                    before: Box::new(old),
-                    old_leader,
-                    may_skip_assignment: join.may_skip_assignment,
-                };
-                turn.append(self.records(&assignments), then);
+                let one = Return { member: id, before: old, old_leader, may_skip_assignment: join.may_skip_assignment };
+                match &mut self.returns {
+                    Some(waiting) => waiting.push(one),
+                    None => self.write_returns(turn, vec![one]),
+                }
             }
             // The leader may be assigning to the old id just now, so the group has to start over.
             Phase::Stable | Phase::Completing => self.prepare(turn),
@@ -179,8 +185,33 @@ impl Group {
         old
     }
 
-    /// The return of a static member is committed: it is told where it stands.
-    pub(super) fn returned(&mut self, turn: &mut Turn<'_>, id: &MemberId, old_leader: Option<MemberId>, may_skip_assignment: bool) {
+    /// The record has all members, so those who come back while one is under way share the next: a thousand at once would write gigabytes.
+    fn write_returns(&mut self, turn: &mut Turn<'_>, returns: Vec<Return>) {
+        // A rebalance that has begun meanwhile writes them all at its end, and so does a change of protocols.
+        if returns.is_empty() || self.phase != Phase::Stable || self.consumers.is_some() {
+            return;
+        }
+        self.returns = Some(Vec::new());
+        let assignments: BTreeMap<_, _> = self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect();
+        turn.append(self.records(&assignments), Then::Return { group: self.id.clone(), returns });
+    }
+
+    /// These returns are committed.
+    pub(super) fn returned(&mut self, turn: &mut Turn<'_>, returns: Vec<Return>) {
+        returns.into_iter().for_each(|one| self.returned_one(turn, one));
+        let waiting = self.returns.take().unwrap_or_default();
+        self.write_returns(turn, waiting);
+    }
+
+    /// These returns could not be written. Those that wait share their fate: the later ones may have taken their places.
+    pub(super) fn not_returned(&mut self, turn: &mut Turn<'_>, returns: Vec<Return>, why: GroupError) {
+        let waiting = self.returns.take().unwrap_or_default();
+        returns.into_iter().chain(waiting).rev().for_each(|one| self.not_returned_one(turn, &one.member, one.before, why));
+    }
+
+    /// A static member is told where it stands.
+    fn returned_one(&mut self, turn: &mut Turn<'_>, Return { member, old_leader, may_skip_assignment, before: _ }: Return) {
+        let id = &member;
         // If a rebalance began meanwhile, its end answers the join.
         if self.phase != Phase::Stable {
             return;
@@ -200,8 +231,8 @@ impl Group {
         turn.reply(ticket, Reply::Join(Ok(joined)));
     }
 
-    /// The return of a static member could not be written: it is the old member again.
-    pub(super) fn not_returned(&mut self, turn: &mut Turn<'_>, id: &MemberId, before: Member, why: GroupError) {
+    /// A static member is the old member again.
+    fn not_returned_one(&mut self, turn: &mut Turn<'_>, id: &MemberId, before: Member, why: GroupError) {
         if self.members.get(id).is_none() || self.phase != Phase::Stable {
             return;
         }

@@ -75,6 +75,14 @@ impl Offsets {
         self.by_topic.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |(partition, (_, kept))| (topic, *partition, kept)))
     }
 
+    /// The topic of each offset, also of those in transactions, and its id where that was noted. Not twice in a row.
+    pub(super) fn topics(&self) -> impl Iterator<Item = (&TopicName, Option<TopicId>)> {
+        let staged = self.staged.iter().map(|(at, committed)| (&at.topic, committed.topic_id));
+        let mut before = None;
+        let all = self.iter().map(|(topic, _, committed)| (topic, committed.topic_id)).chain(staged);
+        all.filter(move |topic| before.replace(*topic) != Some(*topic))
+    }
+
     /// The partitions that have an offset, or may get one by a transaction.
     pub(super) fn partitions(&self) -> BTreeSet<TopicPartition> {
         let set = self.iter().map(|(topic, partition, _)| TopicPartition { topic: topic.clone(), partition });
@@ -240,7 +248,7 @@ impl Group {
     }
 
     /// The record that forgets one offset.
-    pub(super) fn tombstone(&self, topic: &TopicName, partition: PartitionIndex) -> Record {
+    fn tombstone(&self, topic: &TopicName, partition: PartitionIndex) -> Record {
         Record::Offset(self.id.clone(), TopicPartition { topic: topic.clone(), partition }, None)
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::consumer::{Consumers, Kept};
 use super::event::{Described, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Whom};
+use super::join::Return;
 use super::members::{Member, Members};
 use super::offsets::Offsets;
 use super::record::{GroupRecord, Record};
@@ -63,6 +64,8 @@ pub(super) struct Group {
     pub(super) expected: BTreeSet<MemberId>,
     /// Who has not asked for its assignment in this generation.
     pub(super) unsynced: BTreeSet<MemberId>,
+    /// While a record is under way for static members that came back: those that came since.
+    pub(super) returns: Option<Vec<Return>>,
     pub(super) subscribed: Subscribed,
     pub(super) state_since: Option<WallMs>,
     pub(super) join_timer: Option<Tick>,
@@ -91,6 +94,7 @@ impl Group {
             promised: BTreeMap::new(),
             expected: BTreeSet::new(),
             unsynced: BTreeSet::new(),
+            returns: None,
             subscribed: Subscribed::default(),
             state_since: None,
             join_timer: None,

@@ -1,16 +1,16 @@
 //! One step's surroundings, and the appends that are under way. Owns what waits for which append; must never know a group's rules.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
 use super::cluster::ClusterView;
 use super::event::{AppendId, Effect, EndTransaction, Generation, GroupRules, MemberId, Now, Reply, Ticket};
-use super::members::Member;
+use super::join::Return;
 use super::offsets::Committed;
 use super::record::Record;
 use super::timers::Timers;
-use crate::types::{GroupId, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{GroupId, TopicPartition};
 
 /// What the rules of a group see of the world during one step.
 pub(super) struct Turn<'a> {
@@ -75,8 +75,8 @@ pub(super) enum Then {
     End(Ticket, EndTransaction),
     /// The leader's assignment holds.
     Assign { group: GroupId, generation: Generation, assignments: BTreeMap<MemberId, Bytes> },
-    /// A static member is back under a new id; `before` is what it was.
-    Return { group: GroupId, member: MemberId, before: Box<Member>, old_leader: Option<MemberId>, may_skip_assignment: bool },
+    /// These static members are back under new ids.
+    Return { group: GroupId, returns: Vec<Return> },
 }
 
 /// One append under way.
@@ -141,25 +141,31 @@ impl Appends {
         self.under_way.remove(at)
     }
 
-    /// The newest offset of that partition that is under way for the group.
-    pub(super) fn offset(&self, group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Option<&Committed> {
-        let newest = self.under_way.iter().rev().flat_map(|append| append.records.iter().rev()).find_map(|record| match record {
-            Record::Offset(id, at, committed) if id == group && at.topic == *topic && at.partition == partition => Some(committed),
-            _ => None,
-        });
-        newest.and_then(Option::as_ref)
+    /// The last word of each offset that is under way; `None` forgets it.
+    pub(super) fn offsets(&self) -> BTreeMap<(&GroupId, &TopicPartition), Option<&Committed>> {
+        let mut offsets = BTreeMap::new();
+        for record in self.records() {
+            if let Record::Offset(group, at, committed) = record {
+                offsets.insert((group, at), committed.as_ref());
+            }
+        }
+        offsets
     }
 
     /// The partitions for which offsets of the group are under way.
     pub(super) fn partitions(&self, group: &GroupId) -> impl Iterator<Item = &TopicPartition> {
-        self.under_way.iter().flat_map(|append| &append.records).filter_map(move |record| match record {
+        self.records().filter_map(move |record| match record {
             Record::Offset(id, at, Some(_)) if id == group => Some(at),
             _ => None,
         })
     }
 
-    /// Whether records of that group are under way.
-    pub(super) fn touch(&self, group: &str) -> bool {
-        self.under_way.iter().any(|append| append.records.iter().any(|record| &**record.group() == group))
+    /// The groups of which records are under way.
+    pub(super) fn groups(&self) -> BTreeSet<&GroupId> {
+        self.records().map(Record::group).collect()
+    }
+
+    fn records(&self) -> impl Iterator<Item = &Record> {
+        self.under_way.iter().flat_map(|append| &append.records)
     }
 }

@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Record, Reply, Ticket};
 use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
 use crate::types::{Clock as _, Tick};
@@ -22,6 +24,10 @@ pub struct Core {
     pub(super) groups: Groups,
     /// What they were last told of the cluster.
     cluster: Arc<ClusterView>,
+    /// When the log was read. Earlier coordinators knew of no topic that was made later.
+    loaded_at: Instant,
+    /// Whether the topics of the offsets have been held against those that there are.
+    is_swept: bool,
 }
 
 /// The transaction that a request speaks of: what its records, or its marker, are stamped with.
@@ -33,6 +39,13 @@ pub(super) enum Within {
     Transaction(ProducerStamp, TxnProof),
     /// The end of one.
     End(EndTxn),
+}
+
+/// Whether a coordinator that has looked for offsets in deleted topics does so once more.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sweep {
+    Once,
+    Again,
 }
 
 impl Sort for OfGroups {
@@ -50,7 +63,7 @@ impl Sort for OfGroups {
         let mut effects = Vec::new();
         groups.replayed(node.now(), node.groups.view.of(node), &mut effects);
         assert!(effects.is_empty(), "nobody has asked for anything yet");
-        Some((Core { groups, cluster: Arc::default() }, ()))
+        Some((Core { groups, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false }, ()))
     }
 
     fn go_on(_: &Arc<Coordinator<OfGroups>>, _: &Arc<Node>, (): ()) {}
@@ -93,6 +106,22 @@ impl Coordinator<OfGroups> {
         let hung_up = self.lock().map(|mut state| state.take_hung_up());
         if let Some(tickets) = hung_up.ok().filter(|tickets| !tickets.is_empty()) {
             self.drive(node, Event::HungUp(tickets));
+        }
+    }
+
+    /// Has the offsets forgotten whose topics are not there: they went while nobody coordinated, or the tombstones were lost.
+    pub(super) fn sweep(self: &Arc<Self>, node: &Arc<Node>, sweep: Sweep) {
+        let Ok(mut state) = self.lock() else { return };
+        // Until then a topic that this node does not know may be a new one.
+        if (sweep == Sweep::Again || !state.core.is_swept) && node.knows_all_before(state.core.loaded_at) {
+            state.core.is_swept = true;
+            // Commits are checked against the table, which is ahead of the image.
+            let table = node.partitions.table();
+            let gone = state.core.groups.topics_committed().into_iter().filter(|(_, id)| table.topic_by_id(*id).is_none());
+            let gone: Vec<_> = gone.map(|(topic, id)| (topic.clone(), id)).collect();
+            if !gone.is_empty() {
+                self.steps(node, &mut state, Event::TopicsGone(gone), None);
+            }
         }
     }
 

@@ -15,7 +15,7 @@ use crate::wire::records::ProducerStamp;
 use super::coordinators::{Coordinators, Unavailable};
 use super::node::Node;
 use super::partition::Partition;
-use coordinator::{OfGroups, Within};
+use coordinator::{OfGroups, Sweep, Within};
 
 /// Kafka's name of the topic that holds groups and offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -108,9 +108,12 @@ pub async fn run(node: Arc<Node>) {
             }
             if look_for_expired <= now {
                 coordinator.drive(&node, Event::ExpireOffsets);
+                coordinator.sweep(&node, Sweep::Again);
+                tokio::task::yield_now().await;
             }
             if look_for_hung_up <= now {
                 coordinator.look_for_hung_up(&node);
+                coordinator.sweep(&node, Sweep::Once);
             }
         }
         if look_for_hung_up <= now {
@@ -127,6 +130,8 @@ async fn forget_offsets_in(node: Arc<Node>, topics: Vec<(TopicName, TopicId)>) {
     for coordinator in node.groups.coordinators.here(&node) {
         if coordinator.loaded().await.is_ok() {
             coordinator.drive(&node, Event::TopicsGone(topics.clone()));
+            // Each may have written tens of thousands of tombstones.
+            tokio::task::yield_now().await;
         }
     }
 }

@@ -217,7 +217,7 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
         tokio::select! {
             told = tokio::time::timeout(round_max, report(node, life, fitness.intent(node))) => {
                 if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
-                    *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent + every + session, index));
+                    *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent..sent + every + session, index));
                     silence.fetch_sub(before, Ordering::Relaxed);
                     note_cut_off(node, false);
                 } else if let Ok(Ok(BeatAnswer::Stale)) = told {
@@ -264,8 +264,13 @@ impl Node {
     /// settings that it has: when it leads, all replicas follow it to its start. That others are dead says nothing: they may be back unseen.
     pub fn is_up_to_date(&self) -> bool {
         let answered = self.quorum.answered();
-        let has_heard = answered.is_some_and(|(recent_until, index)| Instant::now() <= recent_until && index <= self.metadata.applied());
+        let has_heard = answered.is_some_and(|(recent, index)| Instant::now() <= recent.end && index <= self.metadata.applied());
         has_heard || !may_be_outvoted(self, |_| true)
+    }
+
+    /// Whether this node knows all that was decided before that moment. It does a heartbeat later, if it is in touch.
+    pub fn knows_all_before(&self, moment: Instant) -> bool {
+        self.quorum.answered().is_some_and(|(recent, index)| moment <= recent.start && index <= self.metadata.applied())
     }
 }
 

@@ -23,6 +23,7 @@ pub(super) use driver::Ask as DriverAsk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -73,8 +74,8 @@ pub struct QuorumHandle {
     life: Mutex<Option<BrokerLife>>,
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     cut_off: watch::Sender<bool>,
-    /// The last report that was answered: until when that is recent, and how far the controller was then.
-    answered: Mutex<Option<(Instant, u64)>>,
+    /// The last report that was answered: from when it was sent until when that is recent, and how far the controller was then.
+    answered: Mutex<Option<(Range<Instant>, u64)>>,
     /// Whether this node has begun to stop.
     stops: AtomicBool,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -147,8 +148,8 @@ impl QuorumHandle {
         *self.life.lock().unwrap_or_else(PoisonError::into_inner) = Some(life);
     }
 
-    fn answered(&self) -> Option<(Instant, u64)> {
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner)
+    fn answered(&self) -> Option<(Range<Instant>, u64)> {
+        self.answered.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Whether the controller may have given this node's leaderships away without its knowledge.

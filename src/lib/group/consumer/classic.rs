@@ -331,7 +331,7 @@ impl Consumers {
             let owner = self.owners.of(&slot).and_then(|id| self.members.get(id));
             owner.is_some_and(|owner| self.subscriptions.wants(&owner.says, name))
         };
-        let mut topics = self.subscriptions.all().into_iter().filter_map(|name| Some((name, cluster.topic(name)?)));
+        let mut topics = self.subscriptions.all().filter_map(|name| Some((name, cluster.topic(name)?)));
         topics.all(|(name, (id, count))| (0..count).filter_map(PartitionIndex::new).all(|index| is_read(name, (id, index))))
     }
 

@@ -226,7 +226,7 @@ impl Consumers {
     fn assign(&mut self, group: &GroupId, turn: &mut Turn<'_>, records: &mut Vec<Record>) {
         turn.timers.disarm(group, Timer::Assign, &mut self.assign_timer);
         let assignor = self.assignor(&turn.rules.assignors);
-        let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().into_iter().filter_map(|name| turn.cluster.topic(name)).collect();
+        let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().filter_map(|name| turn.cluster.topic(name)).collect();
         // Hundreds of members may say the same of thousands of topics.
         let mut resolved = BTreeMap::new();
         let wants = self.members.values().map(|member| {

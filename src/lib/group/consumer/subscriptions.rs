@@ -18,7 +18,7 @@ const KEPT_BYTES_MAX: usize = 1 << 17;
 /// What all members together read.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    /// How many members name each topic.
+    /// How many members name each topic, and patterns match it.
     names: BTreeMap<String, usize>,
     patterns: BTreeMap<String, Pattern>,
 }
@@ -32,12 +32,25 @@ struct Pattern {
 }
 
 impl Pattern {
-    /// Adds those of these topics that it matches.
-    fn look<'a>(&mut self, text: &str, names: impl Iterator<Item = &'a TopicName>) {
+    /// Adds those of these topics that it matches, and counts them.
+    fn look<'a>(&mut self, text: &str, names: impl Iterator<Item = &'a TopicName>, counts: &mut BTreeMap<String, usize>) {
         // One that was written down by somebody who takes more than we do matches nothing.
         let made = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX) } else { None };
         let Some(regex) = self.regex.as_ref().or(made.as_ref()) else { return };
-        self.topics.extend(names.filter(|name| regex.is_match(name.as_str())).map(ToString::to_string));
+        let matched = names.map(TopicName::as_str).filter(|name| regex.is_match(name) && self.topics.insert((*name).to_owned()));
+        matched.for_each(|name| count_in(counts, name));
+    }
+}
+
+fn count_in(counts: &mut BTreeMap<String, usize>, topic: &str) {
+    *counts.entry(topic.to_owned()).or_default() += 1;
+}
+
+fn count_out(counts: &mut BTreeMap<String, usize>, topic: &str) {
+    let Some(count) = counts.get_mut(topic) else { return };
+    *count -= 1;
+    if *count == 0 {
+        counts.remove(topic);
     }
 }
 
@@ -52,13 +65,11 @@ impl Subscriptions {
 
     /// Counts a member in.
     pub(super) fn add(&mut self, says: &ConsumerRecord, cluster: &ClusterView) {
-        for topic in &says.topics {
-            *self.names.entry(topic.clone()).or_default() += 1;
-        }
+        says.topics.iter().for_each(|topic| count_in(&mut self.names, topic));
         let Some(text) = &says.pattern else { return };
         let pattern = self.patterns.entry(text.clone()).or_insert_with(|| {
             let mut pattern = Pattern { members_count: 0, regex: compile(text, KEPT_BYTES_MAX), topics: BTreeSet::new() };
-            pattern.look(text, cluster.names());
+            pattern.look(text, cluster.names(), &mut self.names);
             pattern
         });
         pattern.members_count += 1;
@@ -66,17 +77,12 @@ impl Subscriptions {
 
     /// Counts a member out that was counted in with the same words.
     pub(super) fn remove(&mut self, says: &ConsumerRecord) {
-        for topic in &says.topics {
-            let Some(count) = self.names.get_mut(topic) else { continue };
-            *count -= 1;
-            if *count == 0 {
-                self.names.remove(topic);
-            }
-        }
+        says.topics.iter().for_each(|topic| count_out(&mut self.names, topic));
         let Some(text) = &says.pattern else { return };
         let Some(pattern) = self.patterns.get_mut(text) else { return };
         pattern.members_count -= 1;
         if pattern.members_count == 0 {
+            pattern.topics.iter().for_each(|topic| count_out(&mut self.names, topic));
             self.patterns.remove(text);
         }
     }
@@ -89,9 +95,10 @@ impl Subscriptions {
     /// Has the patterns follow the cluster, in which these topics are new.
     pub(super) fn refresh(&mut self, cluster: &ClusterView, new: &[TopicName]) {
         for (text, pattern) in &mut self.patterns {
-            pattern.topics.retain(|topic| cluster.topic(topic).is_some());
+            let gone = pattern.topics.extract_if(.., |topic| cluster.topic(topic).is_none());
+            gone.for_each(|topic| count_out(&mut self.names, &topic));
             if !new.is_empty() {
-                pattern.look(text, new.iter());
+                pattern.look(text, new.iter(), &mut self.names);
             }
         }
     }
@@ -110,13 +117,12 @@ impl Subscriptions {
 
     /// Whether anybody reads that topic.
     pub(super) fn contains(&self, topic: &str) -> bool {
-        self.names.contains_key(topic) || self.patterns.values().any(|pattern| pattern.topics.contains(topic))
+        self.names.contains_key(topic)
     }
 
-    /// All topics that anybody reads.
-    pub(super) fn all(&self) -> BTreeSet<&str> {
-        let matched = self.patterns.values().flat_map(|pattern| &pattern.topics);
-        self.names.keys().chain(matched).map(String::as_str).collect()
+    /// All topics that anybody reads, in order of name.
+    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
+        self.names.keys().map(String::as_str)
     }
 
     /// A number that changes when one of these topics comes, goes, grows or is made anew. The same on every node: it is written down.
@@ -166,6 +172,10 @@ mod tests {
         for pattern in [small, large] {
             assert!(subscriptions.patterns[pattern].topics.contains("t-1"), "{pattern}");
         }
+        subscriptions.remove(&says(small));
+        assert_eq!(subscriptions.all().collect::<Vec<_>>(), ["t-1"], "the other one matches it still");
+        subscriptions.refresh(&ClusterView::default(), &[]);
+        assert!(!subscriptions.contains("t-1"));
         for refused in ["a)|(b", "(", r"(?:\pL{100}){100}"] {
             assert_eq!(subscriptions.check(refused), Err(GroupError::InvalidPattern), "{refused}");
         }
