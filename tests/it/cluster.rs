@@ -145,6 +145,16 @@ fn a_descriptor_beyond_the_limit_keeps_no_node_from_starting() {
     Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path()).assert().code(0);
 }
 
+#[test]
+fn a_node_with_little_memory_keeps_within_it_unless_told_otherwise() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = r#"ulimit -d 524288; exec "$0" cluster run -n 1 --set queued.max.request.bytes=777 -- \
+        "$0" config get log.cleaner.dedupe.buffer.size queued.max.request.bytes"#;
+    let run = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path()).assert().code(0);
+    let told = String::from_utf8_lossy(&run.get_output().stdout);
+    assert!(told.contains("67108864") && told.contains("777"), "{told}");
+}
+
 /// A signal ends the command, the node and us, and takes the folder along. The command did not see ours, so it is told to end by SIGTERM.
 #[test]
 fn a_signal_leaves_nothing_behind() {

@@ -65,7 +65,7 @@ pub async fn compaction(node: Arc<Node>) {
             continue;
         }
         let own = node.clone();
-        let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock)).await;
+        let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock, own.settings().cleaner_keys_bytes_max)).await;
         let failure = round.ok().and_then(Result::err).map(|error| error.to_string());
         // Once is no news: a topic may have been deleted meanwhile. It is tried again after the next rest.
         let had_failed = std::mem::replace(&mut has_failed, failure.is_some());

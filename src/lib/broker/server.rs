@@ -12,9 +12,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::client::peer::Secret;
-use crate::config::{ConfigError, Settings};
+use crate::config::{BrokerConfig, ConfigError, Settings};
 use crate::log::FolderError;
-use crate::os::{accept_unpaced, inherited_listener};
+use crate::os::{accept_unpaced, inherited_listener, memory_limit};
 use crate::raft::RaftError;
 use crate::types::BrokerId;
 
@@ -94,6 +94,13 @@ impl Default for ServerConfig {
 }
 
 impl ServerConfig {
+    /// Adds the settings that keep a node within the memory that this process may have: see [`BrokerConfig::fit_to_memory`].
+    pub fn fit_to_memory(&mut self) {
+        if let Some(memory_bytes) = memory_limit() {
+            BrokerConfig::fit_to_memory(&mut self.settings, memory_bytes);
+        }
+    }
+
     /// Whether there are nodes from which this one can learn the metadata.
     pub(super) fn has_other_voters(&self) -> bool {
         self.cluster.as_ref().is_some_and(|cluster| cluster.voters.keys().any(|id| *id != self.node_id))

@@ -13,6 +13,11 @@ use crate::types::limits;
 /// members, and the quorum's leader says that it is there ten times as often as Kafka's voters ask, so a silent one is missed sooner.
 const KLOG_SETS: [(&str, &str); 2] = [("controller.quorum.election.timeout.ms", "500"), ("group.initial.rebalance.delay.ms", "0")];
 
+/// What may take much memory, and gets an eighth of it each where there is little: several nodes may share one container.
+const MEMORY_SHARES: [&str; 2] = ["log.cleaner.dedupe.buffer.size", "queued.max.request.bytes"];
+/// Less memory than this is little, in bytes. An eighth of it is what compaction has anyway.
+const MEMORY_AMPLE_BYTES: u64 = 1 << 30;
+
 /// What is done again and again rests so long at least, whatever is set: an idle node is to be idle.
 const REST_MS_MIN: u8 = 10;
 /// A node reports so often within its session at least, or it would be fenced between two reports.
@@ -63,6 +68,8 @@ pub struct BrokerConfig {
     pub cleaner: bool,
     /// How long compaction rests.
     pub cleaner_rest_ms: u64,
+    /// Memory for the keys of one run of compaction.
+    pub cleaner_keys_bytes_max: usize,
     /// When a silent producer is forgotten.
     pub producer_expiry_ms: i64,
     /// When a follower that has not caught up leaves the ISR.
@@ -201,6 +208,13 @@ impl BrokerConfig {
         fixed
     }
 
+    /// Adds to what is `set` for a start what keeps a node within `memory_bytes`, where that is less than 1 GiB and nothing else is set.
+    pub fn fit_to_memory(set: &mut Settings, memory_bytes: u64) {
+        for name in MEMORY_SHARES.into_iter().filter(|_| memory_bytes < MEMORY_AMPLE_BYTES) {
+            set.entry(name.to_owned()).or_insert_with(|| (memory_bytes / 8).to_string());
+        }
+    }
+
     /// Whether what is `set` for a start agrees with itself; what each one may be is checked before.
     pub fn check(set: &Settings) -> Result<(), ConfigError> {
         let none = Settings::new();
@@ -282,6 +296,7 @@ impl BrokerConfig {
             flush_checkpoint_ms: rest_ms("log.flush.offset.checkpoint.interval.ms"),
             mark_checkpoint_ms: rest_ms("replica.high.watermark.checkpoint.interval.ms"),
             cleaner: is_on("log.cleaner.enable"),
+            cleaner_keys_bytes_max: count("log.cleaner.dedupe.buffer.size").max(limits::COMPACTION_KEYS_BYTES_MIN),
             cleaner_rest_ms: rest_ms("log.cleaner.backoff.ms"),
             producer_expiry_ms: number("producer.id.expiration.ms"),
             replica_lag_ms_max: ms("replica.lag.time.max.ms"),

@@ -22,6 +22,13 @@ pub struct KeyOffsets {
 }
 
 impl KeyOffsets {
+    /// How many keys there is room for in so many bytes.
+    pub fn keys_within(bytes_max: usize) -> usize {
+        // The table has a power of two of places, fills seven of eight, and while it doubles the old one is there too.
+        let place_bytes = size_of::<((u64, u64), i64)>() + 1;
+        (bytes_max / place_bytes / 3 * 2).checked_ilog2().map_or(0, |power| (1 << power) / 8 * 7)
+    }
+
     /// Of at most so many keys.
     pub fn new(keys_max: usize) -> KeyOffsets {
         KeyOffsets { seeds: <(RandomState, RandomState)>::default(), last: HashMap::new(), keys_max }
@@ -496,6 +503,14 @@ mod tests {
         let late = rules(WallMs(NOW.0 + 10 * RETENTION));
         assert_eq!(clean(&log, late.clone()), log);
         assert_eq!(show(&clean(&[&log[..], &plain(2, "a=2")].concat(), late)), "1-1[marker] 2-2[2:a=2]");
+    }
+
+    #[test]
+    fn so_many_keys_fill_a_table_that_grew_within_the_memory() {
+        assert_eq!([0, 1 << 20, 128 << 20].map(KeyOffsets::keys_within), [0, 14_336, 1_835_008]);
+        let mut keys = KeyOffsets::new(14_336);
+        (0..14_336).for_each(|key| assert_eq!(keys.last.insert((key, 0), 0), None));
+        assert_eq!(keys.last.capacity(), 14_336);
     }
 
     #[test]

@@ -29,7 +29,7 @@ use super::producers::Producer;
 use super::segment::{Kind, Segment};
 use super::{AbortedTxn, Log, LogError, ReadError};
 use crate::os::{LogFile, remove_tree, sync_folder};
-use crate::types::{Offset, WallMs, limits};
+use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchView, split_batches};
 
 /// Where the replacements are written.
@@ -55,7 +55,7 @@ pub struct CompactJob {
     index_interval_bytes: u32,
     cuts_count: u64,
     /// How many keys are remembered.
-    pub(super) keys_max: usize,
+    keys_max: usize,
 }
 
 #[derive(Debug)]
@@ -94,6 +94,14 @@ impl CompactJob {
     #[must_use]
     pub fn keeping_ends(mut self) -> CompactJob {
         self.rules.keeps_ends = true;
+        self
+    }
+
+    /// One that takes no more bytes than that for the keys that it remembers, unless those of one batch are more. What it has no room for is
+    /// left for the next run.
+    #[must_use]
+    pub fn within(mut self, keys_bytes_max: usize) -> CompactJob {
+        self.keys_max = KeyOffsets::keys_within(keys_bytes_max);
         self
     }
 
@@ -366,7 +374,7 @@ impl Log {
             segment_bytes_max: topic.segment_bytes.into(),
             index_interval_bytes: topic.index_interval_bytes,
             cuts_count: self.cuts_count,
-            keys_max: limits::COMPACTION_KEYS_MAX,
+            keys_max: usize::MAX,
         }))
     }
 

@@ -1,9 +1,12 @@
-//! The process's own memory: what was freed, but lies between things that are still in use, is given back to the system.
+//! The process's own memory: how much it may have; and what was freed, but lies between things that are still in use, is given back to the system.
 //! Must never know who allocates.
 #![allow(unsafe_code)]
 
 use std::fs;
 use std::io;
+use std::path::Path;
+
+use rustix::process::{Resource, getrlimit};
 
 /// Growth that is worth a look, in bytes; of a large process an eighth.
 const WORTH_BYTES: u64 = 1 << 20;
@@ -34,6 +37,28 @@ impl PrivateMemory {
         }
         Ok(())
     }
+}
+
+/// The most memory that this process may have, in bytes, by its control groups (a container's limit) and `ulimit -d`; `None` where none is known.
+pub fn memory_limit() -> Option<u64> {
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    limit_of_groups(&groups, Path::new("/sys/fs/cgroup")).into_iter().chain(getrlimit(Resource::Data).current).min()
+}
+
+/// The least limit of the `groups`, lines of `NUMBER:CONTROLLERS:PATH` (cgroups(7)), and of those above them. A container may be told the
+/// path that its host knows, and see its own group at the top of `mounted`.
+fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {
+    let files = groups.lines().filter_map(|line| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
+        let (top, name) = match controllers {
+            "" => (mounted.to_path_buf(), "memory.max"),
+            _ if controllers.split(',').any(|controller| controller == "memory") => (mounted.join(controllers), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        Some(Path::new(path).ancestors().map(move |group| top.join(group).join(name)))
+    });
+    // No limit is `max`, or in the first version a number beyond any memory.
+    files.flatten().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
 /// Resident memory that belongs to no file.
@@ -80,6 +105,29 @@ mod tests {
         let held = pages.iter().filter(|page| is_resident(**page)).count();
         assert!(held < pages.len() / 4, "{held} of {} pages", pages.len());
         drop(kept);
+    }
+
+    #[test]
+    fn the_least_limit_of_a_control_group_and_those_above_counts() {
+        let mounted = tempfile::tempdir().expect("a folder");
+        for (file, text) in [
+            ("pod/memory.max", "200\n"),
+            ("pod/node/memory.max", "max\n"),
+            ("pod/small/memory.max", "100\n"),
+            ("memory/memory.limit_in_bytes", "300\n"),
+        ] {
+            let file = mounted.path().join(file);
+            fs::create_dir_all(file.parent().expect("has one")).and_then(|()| fs::write(file, text)).expect("writes");
+        }
+        for (groups, limit) in [
+            ("0::/pod/node\n", Some(200)),
+            ("0::/pod/small\n", Some(100)),
+            ("0::/\n", None),
+            ("5:cpu:/pod\n4:memory:/docker/a:b\n0::/\n", Some(300)),
+            ("", None),
+        ] {
+            assert_eq!(limit_of_groups(groups, mounted.path()), limit, "{groups}");
+        }
     }
 
     #[test]

@@ -57,8 +57,8 @@ pub const FETCH_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
 pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// What a client sets aside for an answer before its bytes arrive.
 pub const ANSWER_BYTES_AT_ONCE: usize = 64 << 20;
-/// Keys that one compaction run remembers; a log with more is compacted in several runs. About 50 bytes of memory each.
-pub const COMPACTION_KEYS_MAX: usize = 2_000_000;
+/// Memory that one compaction run has for keys whatever is set, in bytes (the least that Kafka takes while it runs).
+pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 
 /// The largest answer that a node's readiness probe reads, in bytes; its own three are a few hundred.
 pub const PROBE_ANSWER_BYTES_MAX: usize = 1 << 20;

@@ -163,6 +163,7 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
     given.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
     take_listeners(&mut config, &mut given)?;
     joined(&mut config, given)?;
+    config.fit_to_memory();
     if let Some(name) = matches.get_one::<String>("first-user") {
         let password = Password::new(new_password(name, None)?);
         config.first_user = Some(FirstUser { name: name.clone(), password });

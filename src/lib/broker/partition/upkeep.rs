@@ -75,7 +75,7 @@ impl Partition {
     }
 
     /// One run of compaction, where one is due. Blocks for as long as it takes, mostly without the lock.
-    pub fn compact(&self, now: WallMs) -> Result<(), LogError> {
+    pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<(), LogError> {
         let job = {
             let state = self.lock();
             let high_watermark = state.replica.high_watermark();
@@ -87,7 +87,7 @@ impl Partition {
         if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
             return Ok(());
         }
-        job.run(|made| match &mut self.lock().log {
+        job.within(keys_bytes_max).run(|made| match &mut self.lock().log {
             Some(log) => log.compacted(made),
             None => Ok(false),
         })

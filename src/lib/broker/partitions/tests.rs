@@ -220,7 +220,7 @@ fn a_marker_in_the_active_segment_is_on_the_disk_before_a_compaction() {
     partitions.flush_closed(&clock).expect("syncs");
     let is_synced = || partition.with_log(|log| log.flush_job().expect("is sound").is_none()).expect("is open");
     assert!(!is_synced());
-    partitions.compact(&clock).expect("compacts");
+    partitions.compact(&clock, usize::MAX).expect("compacts");
     assert!(is_synced());
 }
 
@@ -229,7 +229,7 @@ fn only_what_is_on_the_disk_is_compacted() {
     let (_folder, _image, partitions) = filled();
     let (partition, clock) = (partition(&partitions), SystemClock::default());
     let offsets = append_keyed(&partition, &clock);
-    let compacted_to = || partitions.compact(&clock).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+    let compacted_to = || partitions.compact(&clock, usize::MAX).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
     assert!(compacted_to() <= offsets[0]);
     partitions.flush_closed(&clock).expect("syncs");
     assert_eq!(compacted_to(), offsets[2]);

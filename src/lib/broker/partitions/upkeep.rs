@@ -26,8 +26,8 @@ impl Partitions {
     }
 
     /// Compaction of all partitions that are kept so, one after the other. Blocks.
-    pub fn compact(&self, clock: &dyn Clock) -> Result<(), LogError> {
-        self.round(|partition| partition.compact(clock.wall()))
+    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> Result<(), LogError> {
+        self.round(|partition| partition.compact(clock.wall(), keys_bytes_max))
     }
 
     /// One partition's trouble is not the others': all have their turn, and the first error is returned.

@@ -323,11 +323,11 @@ fn compaction_ends_with_any_number_of_keys() {
         log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
     }
     log.roll(NOW).expect("rolls");
-    for run in 1..=7 {
-        let mut job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
-        job.keys_max = 3;
+    for run in 1..=3 {
+        // Room for seven.
+        let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due").within(300);
         job.run(|made| log.compacted(made)).expect("runs");
-        assert_eq!(log.cleaned_to(), offset(20.min(3 * run)));
+        assert_eq!(log.cleaned_to(), offset(20.min(7 * run)));
     }
     assert!(log.compact_job(NOW, log.end()).expect("a job").is_none());
     assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).iter().map(|(first, ..)| *first).collect::<Vec<_>>(), (10..20).collect::<Vec<_>>());
