@@ -497,3 +497,15 @@ fn thousands_of_partitions_cost_no_more_than_their_records() {
         assert_eq!(output.stdout.lines().count(), lines_count, "{words}");
     }
 }
+
+/// The first partition is paused again and again, for it has more than its share, while a fetch of the others would wait for a minute.
+#[test]
+fn a_partition_that_is_merged_again_does_not_wait_behind_quiet_ones() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "wide", "-p", "600"], b"");
+    let line = format!("{}\n", "x".repeat(10_000));
+    ok(&node, &["produce", "wide", "-p", "0", "-X", "batch.size=16384"], line.repeat(3_000).as_bytes());
+    let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "3000", "-X", "fetch.max.wait.ms=60000"]);
+    assert_eq!(consume.timeout(LONG / 2).assert().success().get_output().stdout.len(), line.len() * 3_000);
+}

@@ -53,6 +53,8 @@ pub const ANSWER_BYTES_MAX: usize = 1 << 30;
 /// The most records that a fetch asks for or gets, in bytes, whatever `fetch.max.bytes` says. The rest of [`ANSWER_BYTES_MAX`] is for what
 /// stands around them, and for a first batch, which comes whole.
 pub const FETCH_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
+/// With so many bytes read ahead, a consumer that reads partitions in turns asks for no more: it would ask those that are about to be paused.
+pub const READ_AHEAD_IN_TURNS_BYTES_MAX: usize = 4 << 20;
 /// The longest answer that tells a broker's versions, in bytes: the first one over any connection.
 pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// What a client sets aside for an answer before its bytes arrive.

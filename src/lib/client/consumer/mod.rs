@@ -159,10 +159,11 @@ impl Consumer {
         self.board.state().control_shown = shown;
     }
 
-    /// Has fetches from now on ask each partition for no more bytes than that, where `max.partition.fetch.bytes` is more: for who has to keep
-    /// something of every partition. A larger batch still comes, whole.
-    pub fn fetch_at_most(&mut self, partition_bytes_max: usize) {
-        self.board.state().partition_bytes_max = i32::try_from(partition_bytes_max).ok();
+    /// For who keeps something of every partition, and pauses those of which it has enough. From now on fetches ask each for no more than
+    /// `share_bytes`, or a batch where those are larger; little is read ahead; and while a partition is paused no fetch waits at the broker, for
+    /// the partition would wait behind it when it is resumed.
+    pub fn read_in_turns(&mut self, share_bytes: usize) {
+        self.board.state().share_bytes = Some(share_bytes);
     }
 
     /// Reads exactly these partitions from now on. Fails where one does not exist.
@@ -310,9 +311,10 @@ impl Consumer {
 
     /// Reads a paused partition again.
     pub fn resume(&mut self, tp: &TopicPartition) {
-        if let Some(reading) = self.board.state().partitions.get_mut(tp) {
-            reading.paused = false;
-        }
+        let mut state = self.board.state();
+        let was_paused = state.partitions.get_mut(tp).is_some_and(|reading| std::mem::take(&mut reading.paused));
+        state.has_resumed |= was_paused;
+        drop(state);
         self.board.changed.notify_one();
     }
 

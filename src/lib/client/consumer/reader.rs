@@ -52,6 +52,8 @@ struct Link {
     not_before: Option<Instant>,
     /// Of the answers that brought no record.
     pace: Pace,
+    /// The largest first batch of the last answer that brought any.
+    batch_bytes: usize,
 }
 
 /// What a fetch asked of a partition.
@@ -59,6 +61,14 @@ struct Link {
 struct Wanted {
     token: u64,
     ask: Ask,
+}
+
+/// Whether fetches are sent now, and how.
+struct Haste {
+    /// So much was read ahead that nothing is asked for.
+    full: bool,
+    /// Whether a fetch may wait at the broker.
+    waits: bool,
 }
 
 /// An offset, and the epoch of the record before it where that was committed.
@@ -125,7 +135,7 @@ impl Reader {
     /// Sends a fetch to every leader that has none in flight. Gives when to look again.
     fn fetch(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + Duration::from_secs(1);
-        let (wanted, full) = self.wanted(now, &mut wake_at);
+        let (wanted, Haste { full, waits }) = self.wanted(now, &mut wake_at);
         // Brokers that lost their last partition keep a session of no use; it goes away by itself.
         for (broker, partitions) in wanted {
             let link = self.links.entry(broker).or_default();
@@ -139,7 +149,10 @@ impl Reader {
             link.busy = true;
             let asked = link.session.ask(partitions.iter().map(|(tp, wanted)| (tp, &wanted.ask)));
             let cap = if asked.by_id { i16::MAX } else { 12 };
-            let request = request(&self.board.config, asked);
+            let mut request = request(&self.board.config, asked);
+            if !waits {
+                request.max_wait_ms = 0;
+            }
             let client = self.client.clone();
             self.tasks.spawn(async move {
                 let answer = async {
@@ -154,14 +167,19 @@ impl Reader {
         wake_at
     }
 
-    /// What can be read now, in order, by leader that has no fetch in flight, and whether so much was read ahead that nothing is asked for.
-    fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>>, bool) {
+    /// What can be read now, in order, by leader that has no fetch in flight.
+    fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>>, Haste) {
         let cluster = self.client.cluster();
         let mut by_leader: BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
         let (mut lost, mut reborn) = (Vec::new(), BTreeSet::new());
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
-        let bytes_max = self.board.config.partition_bytes_max.min(state.partition_bytes_max.unwrap_or(i32::MAX));
+        let share_bytes = state.share_bytes;
+        let waits = share_bytes.is_none() || !state.partitions.values().any(|reading| reading.paused);
+        // That the others had nothing says nothing of it.
+        if std::mem::take(&mut state.has_resumed) {
+            self.links.values_mut().filter(|link| link.failures == 0).for_each(|link| link.not_before = None);
+        }
         let unreachable = state.unreachable.clone();
         let patience = state.patience.map(|limit| if state.unreachable.is_some() { limit.min(GONE_MAX) } else { limit });
         for (tp, reading) in &mut state.partitions {
@@ -200,12 +218,15 @@ impl Reader {
                 self.refresh_wanted = true;
             }
             let Some(leader) = leader.filter(|leader| !self.links.get(leader).is_some_and(|link| link.busy)) else { continue };
+            // Brokers pass the limit for one partition of a fetch alone, so each larger batch would take a fetch of its own.
+            let batch_bytes = self.links.get(&leader).map_or(0, |link| link.batch_bytes).next_power_of_two();
+            let share = share_bytes.and_then(|share_bytes| i32::try_from(share_bytes.max(batch_bytes)).ok());
             let ask = Ask {
                 topic_id: topic.and_then(|topic| topic.id).unwrap_or(Uuid::ZERO),
                 offset,
                 leader_epoch: partition.epoch,
                 last_epoch: reading.last_epoch,
-                bytes_max,
+                bytes_max: self.board.config.partition_bytes_max.min(share.unwrap_or(i32::MAX)),
             };
             by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
         }
@@ -221,7 +242,7 @@ impl Reader {
         for (tp, token, error) in lost {
             self.board.unreadable(&tp, token, error);
         }
-        (by_leader, full)
+        (by_leader, Haste { full, waits })
     }
 
     fn refresh(&mut self) {
@@ -349,7 +370,7 @@ impl Reader {
             }
         };
         link.failures = 0;
-        let mut got_further = false;
+        let (mut got_further, mut batch_bytes) = (false, 0);
         let firsts = wanted.chunk_by(|(_, a), (_, b)| a.ask.topic_id == b.ask.topic_id).filter_map(<[_]>::first);
         let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, wanted)| (wanted.ask.topic_id, tp.topic.clone())).collect();
         let endpoints: Vec<(i32, String)> =
@@ -361,7 +382,8 @@ impl Reader {
                 let Some(index) = crate::types::PartitionIndex::new(partition.partition_index) else { continue };
                 let tp = TopicPartition { topic: name.clone(), partition: index };
                 if let Some(&(_, asked)) = wanted.binary_search_by(|(other, _)| other.cmp(&tp)).ok().and_then(|at| wanted.get(at)) {
-                    if partition.records.bytes().is_some_and(|records| !records.is_empty()) {
+                    if let Some(records) = partition.records.bytes().filter(|records| !records.is_empty()) {
+                        batch_bytes = batch_bytes.max(BatchView::first(records).map_or(0, |batch| batch.bytes().len()));
                         self.links.entry(broker).or_default().session.served(&tp);
                     }
                     got_further |= self.on_partition(tp, asked, partition, &endpoints);
@@ -370,7 +392,7 @@ impl Reader {
         }
         let link = self.links.entry(broker).or_default();
         if got_further {
-            link.pace = Pace::default();
+            (link.pace, link.batch_bytes) = (Pace::default(), batch_bytes);
         }
         // An answer that was held back for as long as we asked is never too quick.
         link.not_before = link.pace.next(Instant::now(), ROUND_MIN.min(self.board.config.fetch_wait_max / 2));

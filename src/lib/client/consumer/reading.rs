@@ -13,7 +13,7 @@ use super::session::Ask;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, Tried, lock};
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, limits};
 
 /// What the consumer's parts share.
 #[derive(Debug)]
@@ -44,8 +44,10 @@ pub(super) struct State {
     /// What the caller was told to give up: from its next poll on nothing of it comes.
     given_up: BTreeSet<TopicPartition>,
     pub(super) control_shown: bool,
-    /// A limit of the caller's beside that of the settings.
-    pub(super) partition_bytes_max: Option<i32>,
+    /// What each partition is asked for, where they are read in turns.
+    pub(super) share_bytes: Option<usize>,
+    /// Whether a partition was resumed since the reader last looked.
+    pub(super) has_resumed: bool,
     /// How long a partition may be unreadable before it is given up.
     pub(super) patience: Option<Duration>,
     /// Who was asked for metadata in vain, where nobody answered the last time.
@@ -137,7 +139,8 @@ impl Board {
             undealt: 0,
             given_up: BTreeSet::new(),
             control_shown: false,
-            partition_bytes_max: None,
+            share_bytes: None,
+            has_resumed: false,
             patience: None,
             unreachable: None,
             group_trouble: None,
@@ -219,6 +222,7 @@ impl Board {
     /// Whether so much was read ahead that no more is asked for.
     pub(super) fn is_full(&self, state: &State) -> bool {
         self.config.queued_bytes_max <= state.queued_bytes
+            || state.share_bytes.is_some() && limits::READ_AHEAD_IN_TURNS_BYTES_MAX <= state.queued_bytes
     }
 
     /// The caller polls: the rebalance event that it got last is dealt with.

@@ -140,7 +140,7 @@ impl Reading<'_> {
             }
         }
         let share = merge.share(coming_count);
-        self.consumer.fetch_at_most(share);
+        self.consumer.read_in_turns(share);
         for (tp, is_full) in merge.turned(share) {
             // One that came to its end stays paused.
             if is_full {

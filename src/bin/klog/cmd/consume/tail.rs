@@ -62,8 +62,8 @@ impl Windows {
             if self.count <= window.last.len() || window.start <= window.log_start {
                 continue;
             }
-            // With enough younger ones elsewhere, those before its own oldest are of no use.
-            let own = window.last.front().map(|held| (held.timestamp, tp, held.offset));
+            // With enough younger ones elsewhere, those before its own older half are of no use: one alone may be of a clock that is behind.
+            let own = window.last.iter().take(window.last.len().div_ceil(2)).map(|held| (held.timestamp, tp, held.offset)).max();
             if own.zip(oldest.as_ref()).is_some_and(|(own, (time, tp, offset))| own < (*time, tp, *offset)) {
                 continue;
             }
@@ -223,10 +223,12 @@ mod tests {
                 windows.read(&tp);
             }
         }
-        let all = (0..500).flat_map(|partition| (0..2_000).map(move |offset| (time_of(partition, offset), partition, offset)));
+        // A record is no older than the one before it.
+        let place = move |partition, offset| (time_of(partition, offset).max(time_of(partition, offset - 1)), partition, offset);
+        let all = (0..500).flat_map(|partition| (0..2_000).map(move |offset| place(partition, offset)));
         let mut all: Vec<_> = all.collect();
         all.sort_unstable();
-        let found = windows.finish().0.into_iter().map(|(tp, held)| (held.timestamp, tp.partition.get(), held.offset.get()));
+        let found = windows.finish().0.into_iter().map(|(tp, held)| place(tp.partition.get(), held.offset.get()));
         assert_eq!(found.collect::<Vec<_>>(), all.split_off(all.len() - 1_000));
         read_count
     }
@@ -236,5 +238,7 @@ mod tests {
         assert_eq!(records_read(|_, offset| offset), 10_000, "all are written to in turn");
         assert_eq!(records_read(|partition, offset| if partition == 7 { 5_000 + offset } else { offset }), 11_260, "one has them all");
         assert!(records_read(|_, _| 1) < 20_000, "all are of one millisecond");
+        let skewed = |partition, offset| if partition == 7 && (offset % 10 != 0 || offset == 1_000) { 5_000 + offset } else { offset };
+        assert!(records_read(skewed) < 20_000, "one of its producers is behind");
     }
 }
