@@ -167,6 +167,17 @@ fn large_requests_wait_for_memory_and_small_ones_do_not() {
 }
 
 #[test]
+fn who_falls_silent_amid_a_request_does_not_keep_its_memory_from_others() {
+    let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
+    let [mut silent, mut next] = [(); 2].map(|()| Raw::connect(node.address()).unwrap());
+    silent.send_bytes(&padded_request(LARGE_BYTES)[..LARGE_BYTES]).unwrap();
+    next.send_bytes(&padded_request(300_000)).unwrap();
+    next.set_answer_max(LONG / 2);
+    assert!(next.read_frame().unwrap().is_some());
+    assert_eq!(silent.read_frame().unwrap(), None);
+}
+
+#[test]
 fn the_limit_on_requests_holds_for_what_was_read_before() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
     let mut clients = [(); 5].map(|()| Raw::connect(node.address()).unwrap());

@@ -54,11 +54,11 @@ pub async fn flush_closed(node: Arc<Node>) {
 
 /// Compacts what is kept by key. A task of its own, for one run may take long.
 pub async fn compaction(node: Arc<Node>) {
-    let mut has_failed = false;
+    let (mut has_failed, mut has_more) = (false, false);
     while node.settings().cleaner {
-        let began = node.clock().tick();
+        let (began, rests) = (node.clock().tick(), !std::mem::take(&mut has_more));
         // The rest may be shortened meanwhile.
-        while let left_ms @ 1.. = began.plus_ms(node.settings().cleaner_rest_ms).ms_since(node.clock().tick()) {
+        while rests && let left_ms @ 1.. = began.plus_ms(node.settings().cleaner_rest_ms).ms_since(node.clock().tick()) {
             tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_EVERY)).await;
         }
         if !node.is_up_to_date() {
@@ -66,6 +66,7 @@ pub async fn compaction(node: Arc<Node>) {
         }
         let own = node.clone();
         let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock, own.settings().cleaner_keys_bytes_max)).await;
+        has_more = matches!(round, Ok(Ok(true)));
         let failure = round.ok().and_then(Result::err).map(|error| error.to_string());
         // Once is no news: a topic may have been deleted meanwhile. It is tried again after the next rest.
         let had_failed = std::mem::replace(&mut has_failed, failure.is_some());

@@ -59,6 +59,8 @@ const WAITING_MAX: usize = 128;
 pub const SHARE_THREAD_AFTER: Duration = Duration::from_millis(20);
 /// A connection silent for so long gives back its buffers.
 const RELEASE_AFTER: Duration = Duration::from_secs(1);
+/// One that is silent for so long amid a request is closed, where others wait for the memory of that.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// Serves one client until either side ends it.
 pub async fn serve(node: Arc<Node>, stream: Arc<TcpStream>, peer: SocketAddr, local_addr: SocketAddr) {
@@ -619,7 +621,8 @@ impl Connection {
     /// The timer of silence went off: it is set once a second at most, so a busy connection pays nothing for it.
     fn silent(&mut self) -> Result<(), End> {
         let quiet = self.active.elapsed();
-        if self.presence.idle_max <= quiet {
+        let is_in_the_way = STALLED_AFTER <= quiet && self.share.as_ref().is_some_and(Share::is_wanted);
+        if self.presence.idle_max <= quiet || is_in_the_way {
             return Err(End::Gone);
         }
         let closing = self.active + self.presence.idle_max;

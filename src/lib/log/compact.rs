@@ -97,6 +97,11 @@ impl CompactJob {
         self
     }
 
+    /// How far it is to go.
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
     /// One that takes no more bytes than that for the keys that it remembers, unless those of one batch are more. What it has no room for is
     /// left for the next run.
     #[must_use]

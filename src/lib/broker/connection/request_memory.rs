@@ -40,6 +40,13 @@ impl RequestMemory {
     }
 }
 
+impl Share {
+    /// Whether somebody waits for memory.
+    pub fn is_wanted(&self) -> bool {
+        self.of.turn.try_lock().is_err()
+    }
+}
+
 impl Drop for Share {
     fn drop(&mut self) {
         self.of.taken.fetch_sub(self.bytes_len, Ordering::AcqRel);

@@ -74,22 +74,26 @@ impl Partition {
         }
     }
 
-    /// One run of compaction, where one is due. Blocks for as long as it takes, mostly without the lock.
-    pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<(), LogError> {
+    /// One run of compaction, where one is due. Blocks for as long as it takes, mostly without the lock. Gives whether it has left a part for
+    /// the next one, for want of memory.
+    pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
         let job = {
             let state = self.lock();
             let high_watermark = state.replica.high_watermark();
-            let Some(log) = &state.log else { return Ok(()) };
+            let Some(log) = &state.log else { return Ok(false) };
             let job = log.compact_job(now, log.cleanable_end(high_watermark))?;
             if state.replica.are_all_in_sync() { job } else { job.map(CompactJob::keeping_ends) }
         };
-        let Some(job) = job else { return Ok(()) };
+        let Some(job) = job else { return Ok(false) };
         if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
-            return Ok(());
+            return Ok(false);
         }
+        let (from, to) = (self.with_log(Log::cleaned_to), Some(job.end()));
         job.within(keys_bytes_max).run(|made| match &mut self.lock().log {
             Some(log) => log.compacted(made),
             None => Ok(false),
-        })
+        })?;
+        let reached = self.with_log(Log::cleaned_to);
+        Ok(from < reached && reached < to)
     }
 }

@@ -229,7 +229,7 @@ fn only_what_is_on_the_disk_is_compacted() {
     let (_folder, _image, partitions) = filled();
     let (partition, clock) = (partition(&partitions), SystemClock::default());
     let offsets = append_keyed(&partition, &clock);
-    let compacted_to = || partitions.compact(&clock, usize::MAX).ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+    let compacted_to = || partitions.compact(&clock, usize::MAX).ok().and_then(|_| partition.with_log(Log::cleaned_to)).expect("compacts");
     assert!(compacted_to() <= offsets[0]);
     partitions.flush_closed(&clock).expect("syncs");
     assert_eq!(compacted_to(), offsets[2]);

@@ -25,13 +25,16 @@ impl Partitions {
         self.round(|partition| partition.flush_closed(clock.wall()))
     }
 
-    /// Compaction of all partitions that are kept so, one after the other. Blocks.
-    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> Result<(), LogError> {
-        self.round(|partition| partition.compact(clock.wall(), keys_bytes_max))
+    /// Compaction of all partitions that are kept so, one after the other. Blocks. Gives whether the memory for keys ran out, so that the next
+    /// round has more to do.
+    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> Result<bool, LogError> {
+        let mut has_more = false;
+        self.round(|partition| partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more))?;
+        Ok(has_more)
     }
 
     /// One partition's trouble is not the others': all have their turn, and the first error is returned.
-    fn round(&self, work: impl Fn(&Partition) -> Result<(), LogError>) -> Result<(), LogError> {
+    fn round(&self, mut work: impl FnMut(&Partition) -> Result<(), LogError>) -> Result<(), LogError> {
         self.table().partitions().map(|partition| work(partition)).fold(Ok(()), Result::and)
     }
 
