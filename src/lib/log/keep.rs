@@ -10,6 +10,7 @@ use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
 use super::{Log, LogError, ReadFrom};
 use crate::os::{Appender, WriteBack, remove_tree, write_file};
+use crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 
 /// Log that is written before another producer snapshot shortens the replay after a crash, in bytes.
@@ -42,25 +43,29 @@ pub struct Housekeeping {
     pub flush_to: Option<Offset>,
     /// What the disk may begin to write.
     pub write_back: Option<WriteBack>,
-    /// Whether the log's start moved.
-    pub start_moved: bool,
 }
 
 /// Files and folders that nobody finds any more, still to be deleted. Who has one open reads on.
 #[derive(Debug, Default)]
 pub struct Removal {
     paths: Vec<PathBuf>,
+    is_partial: bool,
 }
 
 impl Removal {
     /// Of what was renamed before.
     pub(super) fn of_renamed(path: PathBuf) -> Removal {
-        Removal { paths: vec![path] }
+        Removal { paths: vec![path], is_partial: false }
     }
 
     /// Renames a partition's folder so that no start finds it again; the rest is the job's.
     pub fn of_partition(folder: &Path) -> Result<Removal, LogError> {
         rename_uniquely(folder, "delete").map(Removal::of_renamed)
+    }
+
+    /// Whether more segments may be due than go at once: [`Log::retain`] goes on with them.
+    pub fn is_partial(&self) -> bool {
+        self.is_partial
     }
 
     /// Deletes them.
@@ -112,13 +117,12 @@ impl Log {
         // What cannot be written now (a full disk, most likely) is tried again, and must not keep old segments from going: they make room.
         let _ = self.roll_for_compaction(now);
         let _ = self.save_or_cool();
-        let start = self.start;
         let mut removal = self.retain(now, high_watermark, retention)?;
         if !keeps_spare && let Some(spare) = self.spare_set_aside() {
             removal.get_or_insert_default().paths.push(spare);
         }
         let flush_to = (!self.is_poisoned() && self.flush_due(now)).then_some(self.end);
-        Ok(Housekeeping { removal, flush_to, write_back, start_moved: start < self.start })
+        Ok(Housekeeping { removal, flush_to, write_back })
     }
 
     /// Appends wait while all producers are looked at, so the more there are, the more seldom it is done.
@@ -167,14 +171,15 @@ impl Log {
         Ok(())
     }
 
-    /// Kafka's `UnifiedLog.deleteOldSegments`: by time, by size, and below the log's start.
-    fn retain(&mut self, now: WallMs, high_watermark: Offset, looked_for: bool) -> Result<Option<Removal>, LogError> {
+    /// Kafka's `UnifiedLog.deleteOldSegments`: by time, by size, and below the log's start; by the first two where they are `looked_for`. A part
+    /// of [`Log::housekeeping`].
+    pub fn retain(&mut self, now: WallMs, high_watermark: Offset, looked_for: bool) -> Result<Option<Removal>, LogError> {
         let mut gone = 0;
         let mut left = self.size_bytes();
         let topic = &self.config.topic;
         let delete = topic.delete && looked_for;
         let folder = Arc::clone(&self.folder);
-        for (i, segment) in self.segments.iter().enumerate() {
+        for (i, segment) in self.segments.iter().enumerate().take(SEGMENTS_REMOVED_AT_ONCE_MAX) {
             let next = self.segments.get(i + 1).map(|next| next.base);
             let end = next.unwrap_or(self.end);
             if high_watermark < end || (next.is_none() && segment.bytes_len == 0) {
@@ -227,7 +232,7 @@ impl Log {
         self.recovery_point = self.recovery_point.max(self.start);
         self.sealed_end = self.sealed_end.max(start);
         self.forget_epochs();
-        Ok(Removal { paths })
+        Ok(Removal { paths, is_partial: gone == SEGMENTS_REMOVED_AT_ONCE_MAX })
     }
 
     /// Forgets the epochs below the log's start. On a full disk the file keeps them, and the next change or start drops them: making room

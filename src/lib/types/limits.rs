@@ -59,6 +59,8 @@ pub const READ_AHEAD_IN_TURNS_BYTES_MAX: usize = 4 << 20;
 pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// What a client sets aside for an answer before its bytes arrive.
 pub const ANSWER_BYTES_AT_ONCE: usize = 64 << 20;
+/// Segments that retention takes out of a log under one hold of its lock: each has five files to be renamed.
+pub const SEGMENTS_REMOVED_AT_ONCE_MAX: usize = 64;
 /// Memory that one compaction run has for keys whatever is set, in bytes (the least that Kafka takes while it runs).
 pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 

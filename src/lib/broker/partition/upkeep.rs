@@ -1,7 +1,7 @@
 //! What is done to a partition's log beside requests: syncs, compaction, retention. The lock is held to get a job and to report on it, never
 //! while it runs. Must never know when any of this is due.
 
-use crate::log::{CompactJob, FlushJob, Housekeeping, Log, LogError, SpareJob};
+use crate::log::{CompactJob, FlushJob, Housekeeping, Log, LogError, Removal, SpareJob};
 use crate::os::PrefaultJob;
 use crate::types::WallMs;
 
@@ -46,6 +46,13 @@ impl Partition {
             self.rolled.notify_one();
         }
         log.housekeeping(now, high_watermark, retention)
+    }
+
+    /// The next segments that are due to go, after a removal that was partial.
+    pub fn retain(&self, now: WallMs, retention: bool) -> Result<Option<Removal>, LogError> {
+        let state = &mut *self.lock();
+        let high_watermark = state.replica.high_watermark();
+        state.log.as_mut().map_or(Ok(None), |log| log.retain(now, high_watermark, retention))
     }
 
     /// Brings the closed segments to the disk, on this thread.

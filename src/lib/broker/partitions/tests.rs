@@ -235,6 +235,31 @@ fn only_what_is_on_the_disk_is_compacted() {
     assert_eq!(compacted_to(), offsets[2]);
 }
 
+#[test]
+fn a_compaction_that_has_run_out_of_memory_says_so() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let offsets = append_keyed(&partition, &clock);
+    partitions.flush_closed(&clock).expect("syncs");
+    let rounds_count = (1..99).find(|_| !partitions.compact(&clock, 0).expect("compacts"));
+    assert!(rounds_count.is_some_and(|count| 1 < count), "{rounds_count:?}");
+    assert_eq!(partition.with_log(Log::cleaned_to), Some(offsets[2]));
+}
+
+#[test]
+fn many_segments_go_in_one_round_and_few_under_one_hold_of_the_lock() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    (0..70).for_each(|_| _ = append_keyed(&partition, &clock));
+    let segments_count = || partition.with_log(Log::segments_count).expect("is open");
+    let before = segments_count();
+    partition.delete_records(None).expect("trims");
+    partition.housekeeping(clock.wall(), false).expect("renames");
+    assert_eq!(segments_count(), before - crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX);
+    partitions.housekeeping(&clock, false);
+    assert_eq!(segments_count(), 1);
+}
+
 /// After a sync that failed the kernel may have dropped what it could not write, and say that all is well when it is asked again.
 #[test]
 fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::log::{LogError, Removal};
+use crate::log::LogError;
 use crate::types::{Clock, Offset};
 
 use super::super::notices::FileWork;
@@ -49,8 +49,11 @@ impl Partitions {
         if let Some(write_back) = due.write_back {
             write_back.run();
         }
-        if let Some(Err(error)) = due.removal.map(Removal::run) {
-            undeleted(&error);
+        let mut next = due.removal;
+        while let Some(removal) = next {
+            let has_more = removal.is_partial();
+            removal.run().unwrap_or_else(|error| undeleted(&error));
+            next = has_more.then(|| partition.retain(clock.wall(), retention).inspect_err(undeleted).ok()?).flatten();
         }
         due.flush_to
     }
