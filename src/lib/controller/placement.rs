@@ -20,6 +20,15 @@ struct Load<'a> {
     /// Of the topic that is being placed.
     topic_leaders_count: usize,
     replicas_count: usize,
+    /// How often each other node follows where this one is preferred.
+    followers: BTreeMap<BrokerId, Follows>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Follows {
+    /// As the second replica, which leads when the first is gone.
+    next_count: usize,
+    all_count: usize,
 }
 
 impl<'a> Placement<'a> {
@@ -31,6 +40,7 @@ impl<'a> Placement<'a> {
             leaders_count: 0,
             topic_leaders_count: 0,
             replicas_count: 0,
+            followers: BTreeMap::new(),
         };
         let mut placement = Placement { nodes: image.brokers().map(|broker| (broker.id, load(broker))).collect() };
         for partition in image.topics().flat_map(|topic| &topic.partitions) {
@@ -46,6 +56,12 @@ impl<'a> Placement<'a> {
                 load.leaders_count += usize::from(i == 0);
                 load.topic_leaders_count += usize::from(i == 0);
             }
+        }
+        let Some(leader) = replicas.first().and_then(|id| self.nodes.get_mut(id)) else { return };
+        for (i, id) in replicas.iter().enumerate().skip(1) {
+            let follows = leader.followers.entry(*id).or_default();
+            follows.next_count += usize::from(i == 1);
+            follows.all_count += 1;
         }
     }
 
@@ -74,7 +90,8 @@ impl<'a> Placement<'a> {
         replicas.iter().copied().filter(|id| self.nodes.get(id).is_some_and(|load| load.active)).collect()
     }
 
-    /// Places one partition: the leader where fewest lead, followers where fewest replicas are, other racks first.
+    /// Places one partition: the leader where fewest lead, followers where fewest replicas are, other racks first. Of
+    /// those that are alike who follows that leader least, or all that a node leads would go to one other when it dies.
     /// Nodes that are fenced or leaving come last, lead nothing, and catch up when they are back (Kafka's `StripedReplicaPlacer`).
     /// `replicas_count` is from 1 to the number of nodes.
     pub(super) fn place(&mut self, replicas_count: usize) -> Vec<BrokerId> {
@@ -108,7 +125,10 @@ impl<'a> Placement<'a> {
             let has_rack = |other: &BrokerId| self.nodes.get(other).is_some_and(|other| other.rack == load.rack);
             let rack_is_used = load.rack.is_some() && taken.iter().any(has_rack);
             let leaders_count = if leads { (load.topic_leaders_count, load.leaders_count) } else { (0, 0) };
-            (!load.active, rack_is_used, leaders_count, load.replicas_count, **id)
+            let leader = taken.first().filter(|_| !leads).and_then(|leader| self.nodes.get(leader));
+            let follows = leader.and_then(|leader| leader.followers.get(id)).copied().unwrap_or_default();
+            let follows_count = if taken.len() == 1 { follows.next_count } else { follows.all_count };
+            (!load.active, rack_is_used, leaders_count, load.replicas_count, follows_count, **id)
         });
         best.map(|(id, _)| *id)
     }
@@ -121,6 +141,10 @@ mod tests {
     use crate::types::{BrokerEpoch, Uuid};
 
     fn check(racks: &[&str], replicas_count: usize, expected: &[&[i32]]) {
+        assert_eq!(placed(racks, replicas_count, expected.len()), expected);
+    }
+
+    fn placed(racks: &[&str], replicas_count: usize, partitions_count: usize) -> Vec<Vec<i32>> {
         let mut image = ClusterImage::default();
         for (id, rack) in (1..).zip(racks) {
             let rack = Some((*rack).to_owned()).filter(|rack| !rack.is_empty());
@@ -138,16 +162,25 @@ mod tests {
             }));
         }
         let mut placement = Placement::new(&image);
-        let placed: Vec<Vec<i32>> =
-            expected.iter().map(|_| placement.place(replicas_count).into_iter().map(BrokerId::get).collect()).collect();
-        assert_eq!(placed, expected);
+        (0..partitions_count).map(|_| placement.place(replicas_count).into_iter().map(BrokerId::get).collect()).collect()
+    }
+
+    #[test]
+    fn what_a_node_leads_goes_to_all_others_when_it_dies() {
+        for (nodes_count, replicas_count) in (3..=9).flat_map(|nodes_count| [(nodes_count, 2), (nodes_count, 3)]) {
+            let mut heirs: BTreeMap<(i32, i32), usize> = BTreeMap::new();
+            for replicas in placed(&vec![""; nodes_count], replicas_count, 20 * nodes_count * (nodes_count - 1)) {
+                *heirs.entry((replicas[0], replicas[1])).or_default() += 1;
+            }
+            assert!(heirs.values().all(|count| *count <= 30), "{nodes_count} nodes, {replicas_count} replicas: {heirs:?}");
+        }
     }
 
     #[test]
     fn leaders_and_replicas_are_spread() {
         check(&[""], 1, &[&[1], &[1]]);
         check(&["", "", ""], 1, &[&[1], &[2], &[3], &[1]]);
-        check(&["", "", ""], 2, &[&[1, 2], &[3, 1], &[2, 3], &[1, 2]]);
+        check(&["", "", ""], 2, &[&[1, 2], &[3, 1], &[2, 3], &[1, 3]]);
         check(&["", "", ""], 3, &[&[1, 2, 3], &[2, 1, 3], &[3, 1, 2]]);
     }
 

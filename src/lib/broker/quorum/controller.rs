@@ -146,7 +146,7 @@ pub async fn run(node: Arc<Node>, queue: mpsc::Receiver<Ask>) {
         if role.i_lead {
             let leases = Leases::new(node.settings().broker_session_ms);
             let awaits_until = node.clock.tick().plus_ms(NEW_VOTERS_AWAITED_MS);
-            let term = Term { node: &node, role, leases, leaving: BTreeSet::new(), awaits_until };
+            let term = Term { node: &node, role, leases, leaving: BTreeSet::new(), awaits_until, has_more_to_balance: false };
             if term.serve(&mut asks).await.is_none() {
                 return;
             }
@@ -180,6 +180,8 @@ struct Term<'a> {
     leaving: BTreeSet<BrokerId>,
     /// Until when voters that have never been there are waited for.
     awaits_until: Tick,
+    /// Whether as many leaders went back to their preferred replicas as may at once: the rest does not wait for the next check.
+    has_more_to_balance: bool,
 }
 
 impl Term<'_> {
@@ -223,6 +225,9 @@ impl Term<'_> {
             if !batch.is_empty() || self.node.image().cluster_id() == Uuid::ZERO {
                 self.commit(batch, asks).await;
                 members_at = now;
+            }
+            if std::mem::take(&mut self.has_more_to_balance) {
+                balance_at = now;
             }
             self.watch_again(silent);
             if members_at <= now {
@@ -371,6 +376,8 @@ impl Term<'_> {
             if records.is_empty() {
                 return self.answer(batch, replies, self.node.metadata.applied());
             }
+            let is_cut_short = |reply: &Reply| matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX });
+            self.has_more_to_balance = replies.iter().any(is_cut_short);
             let entry = entry::encode(&records);
             match driver.ask(|reply| DriverAsk::Propose { entry, index, reply }).await {
                 Ok(Ok(_)) => (),
