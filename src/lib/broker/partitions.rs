@@ -457,7 +457,7 @@ impl Partitions {
                 missing.push((topic, index, partition, Arc::clone(config)));
             }
         }
-        // Notes may be on their way to the disk, which a change of leaders must not wait for.
+        // Notes may have to be written, which a change of leaders must not wait for.
         if missing.is_empty() {
             return (Opened::new(), Ok(()));
         }

@@ -45,6 +45,8 @@ pub(super) struct Notes {
     folder: Arc<DataFolder>,
     /// Held while notes are written.
     state: Mutex<State>,
+    /// Topics of which logs are gone, and may still be noted. Apart, for topics come and go while thousands of others are written down.
+    deleted: Mutex<BTreeSet<TopicName>>,
 }
 
 #[derive(Default)]
@@ -55,13 +57,11 @@ struct State {
     marks: Option<Offsets>,
     /// The same of where the logs begin.
     starts: Option<Offsets>,
-    /// Topics of which logs are gone, and may still be noted.
-    deleted: BTreeSet<TopicName>,
 }
 
 impl Notes {
     pub(super) fn new(folder: Arc<DataFolder>) -> Notes {
-        Notes { folder, state: Mutex::default() }
+        Notes { folder, state: Mutex::default(), deleted: Mutex::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -106,10 +106,7 @@ impl Notes {
 
     /// Notes everything, so that the next start reads little again.
     pub(super) fn write(&self, table: &Table) -> Result<(), FolderError> {
-        self.write_under(&mut self.state(), table)
-    }
-
-    fn write_under(&self, state: &mut State, table: &Table) -> Result<(), FolderError> {
+        let state = &mut *self.state();
         if state.is_closed {
             return Ok(());
         }
@@ -145,16 +142,16 @@ impl Notes {
 
     /// A log of this topic is gone.
     pub(super) fn deleted(&self, topic: &TopicName) {
-        self.state().deleted.insert(topic.clone());
+        self.deleted.lock().unwrap_or_else(PoisonError::into_inner).insert(topic.clone());
     }
 
     /// To be called before logs of these topics are made: what is noted of earlier ones under their names is forgotten. The next start would
     /// take it for theirs, and cut off all that lies below an earlier log's start.
     pub(super) fn make_way<'a>(&self, mut topics: impl Iterator<Item = &'a TopicName>, table: &Table) -> Result<(), FolderError> {
-        let mut state = self.state();
-        if topics.any(|topic| state.deleted.contains(topic)) || DELETED_MAX < state.deleted.len() {
-            self.write_under(&mut state, table)?;
-            state.deleted.clear();
+        let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        if topics.any(|topic| deleted.contains(topic)) || DELETED_MAX < deleted.len() {
+            self.write(table)?;
+            deleted.clear();
         }
         Ok(())
     }
