@@ -22,6 +22,7 @@ mod status;
 mod throw_away;
 mod up;
 mod watch;
+mod whole;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,7 @@ pub use status::{NodeStatus, Partitions, Role, Status, stranded};
 pub use throw_away::{ThrowAway, follow_owner};
 pub use up::{Came, NODES_DEFAULT, Plan, Up};
 pub use watch::{Change, Watch};
+pub use whole::{spread_leaders, until_whole};
 
 pub use crate::os::unsent_bytes;
 

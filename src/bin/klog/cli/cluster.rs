@@ -165,7 +165,7 @@ const RESTART: Verb = Verb {
     name: "restart",
     about: "Stop nodes cleanly and start them again",
     more: "All of them where none is named; those that do not run are started first. --rolling takes one after the other and waits in between \
-           until no partition lacks a replica, so all other nodes have to run.",
+           until no partition lacks a replica, so all other nodes have to run. After a restart of all, preferred replicas lead again.",
     examples: &[("klog cluster restart --rolling", "every node, while clients go on")],
     flags: &[NODES, NAME, switch("rolling", "One after the other")],
     verbs: &[],

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, Status, stranded};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, spread_leaders, stranded};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -14,7 +14,6 @@ use crate::report::{Report, count_of, list_of};
 
 /// How long a rolling restart waits until no partition lacks a replica.
 const WHOLE_MAX: Duration = Duration::from_secs(120);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Kills nodes.
 pub fn kill(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -190,6 +189,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             ids = cluster.state().ids();
         }
         let ids = known(&cluster, ids, &mut report);
+        let is_of_all = cluster.state().nodes.iter().all(|node| ids.contains(&node.id()));
         let turns = if rolling { in_turn(cluster.state(), &ids)? } else { vec![ids] };
         for ids in turns {
             let what = format!("restarting node {}", list_of(&ids));
@@ -213,6 +213,9 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 until_whole(&cluster, &mut ends, talk).await?;
             }
         }
+        if is_of_all {
+            spread_leaders(cluster.state()).await;
+        }
         anyhow::Ok(())
     })?;
     report.finish()
@@ -231,20 +234,8 @@ fn in_turn(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<BrokerId>>,
 
 /// Waits until every partition has all its replicas in sync.
 async fn until_whole(cluster: &Cluster, ends: &mut Ends, talk: Talk) -> anyhow::Result<()> {
-    let mut last = None;
-    let whole = async {
-        loop {
-            last = Status::of(cluster.state()).await.partitions;
-            if last.is_some_and(|of| of.short_count == 0 && of.offline_count == 0) {
-                return;
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-    };
-    let whole = async { Ok(tokio::time::timeout(WHOLE_MAX, whole).await.is_ok()) };
-    if interruptible_by(ends, talk, "waiting until no partition lacks a replica", whole).await? {
-        return Ok(());
-    }
+    let whole = async { Ok(klog::cluster::until_whole(cluster.state(), WHOLE_MAX).await) };
+    let Err(last) = interruptible_by(ends, talk, "waiting until no partition lacks a replica", whole).await? else { return Ok(()) };
     let short = last.map_or_else(|| "no node answers".to_owned(), |of| format!("{} partitions lack a replica", of.short_count));
     let failure = Failure::failed(
         "under_replicated",

@@ -49,8 +49,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let state = up.cluster.state().clone();
         // One that is paused may have all records of what nobody leads.
         let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
-        if all_run && matches!(up.came, Came::Started { readiness: Readiness::TakesRecords, .. }) {
-            tell_leaderless(&state, talk).await;
+        if all_run
+            && let Came::Started { ids, readiness: Readiness::TakesRecords } = &up.came
+            && let Some(partitions) = Status::of(&state).await.partitions
+        {
+            tell_leaderless(partitions.offline_count, talk);
+            if ids.len() == state.nodes.len() && partitions.offline_count == 0 && 0 < partitions.all_count {
+                cluster::spread_leaders(&state).await;
+            }
         }
         if all_run && matches!(up.came, Came::Already { .. }) {
             tell_silent(&state, talk).await;
@@ -158,11 +164,11 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
 }
 
 /// With all nodes there, nothing is left to wait for: those that had all records of such a partition have lost some.
-async fn tell_leaderless(state: &ClusterState, talk: Talk) {
-    if let Some(partitions) = Status::of(state).await.partitions.filter(|partitions| 0 < partitions.offline_count) {
+fn tell_leaderless(offline_count: usize, talk: Talk) {
+    if 0 < offline_count {
         talk.warn(format!(
             "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
-            count_of(partitions.offline_count as u64, "partition")
+            count_of(offline_count as u64, "partition")
         ));
     }
 }
