@@ -392,6 +392,8 @@ mod tests {
         let board = Arc::new(Board::new(client.config().consumer.clone()));
         let tp = board.misses();
         let mut member = Member::new(client, Arc::clone(&board), "g".to_owned(), Wanted::Topics(BTreeSet::new()));
+        // Otherwise it would ask for a minute how the group is, which this broker never says.
+        member.told = true;
         assert!(member.follow().await.is_ok());
         assert!(matches!(board.take(), Some(Event::Assigned(back)) if back.contains(&tp)));
     }
