@@ -57,7 +57,7 @@ impl ClusterState {
         // Brokers still speak of a node that died just now, and one that runs may be cut off, fenced or unregistered.
         let serves = |other: BrokerId| self.runs(other) && self.reaches_majority(other) && cluster.brokers.contains_key(&other);
         elects_without(id, &quorum, serves)?;
-        let mut moves = moves(cluster.topics.values(), id, &others, serves)?;
+        let mut moves = moves(cluster.topics.values(), id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
         moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
         Ok((moves, cluster))
@@ -350,13 +350,14 @@ fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartiti
     held.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
 }
 
-/// Each replica of the node goes to the one of the others that has fewest, and to one that does not serve only where there is no other. An
-/// internal topic may have fewer replicas afterwards; one that somebody made with so many may not.
+/// Each replica of the node goes to the one of the others that has fewest, in a rack that has none if it can, and to one that does not serve only
+/// where there is no other. An internal topic may have fewer replicas afterwards; one that somebody made with so many may not.
 fn moves<'a>(
     topics: impl Iterator<Item = &'a TopicInfo>,
     id: BrokerId,
     others: &[BrokerId],
     serves: impl Fn(BrokerId) -> bool,
+    rack_of: impl Fn(BrokerId) -> Option<&'a str>,
 ) -> Result<Vec<Move>, ClusterError> {
     let topics: Vec<&TopicInfo> = topics.collect();
     let away: BTreeSet<BrokerId> = others.iter().copied().filter(|other| !serves(*other)).collect();
@@ -369,7 +370,9 @@ fn moves<'a>(
         for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&id)) {
             let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
             let free = held.iter().filter(|(other, _)| !partition.replicas.contains(other));
-            let to = free.min_by_key(|(other, count)| (away.contains(other), **count)).map(|(other, _)| *other);
+            let racks: Vec<&str> = partition.replicas.iter().filter(|stays| **stays != id).filter_map(|stays| rack_of(*stays)).collect();
+            let shares_rack = |other: BrokerId| rack_of(other).is_some_and(|rack| racks.contains(&rack));
+            let to = free.min_by_key(|(other, count)| (away.contains(other), shares_rack(**other), **count)).map(|(other, _)| *other);
             let mut replicas = partition.replicas.clone();
             match to {
                 Some(to) => {
@@ -409,7 +412,7 @@ mod tests {
     }
 
     fn check(topics: &[TopicInfo], others: &[i32], expected: &[(&str, &[i32])]) {
-        let moves = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others), |_| true).unwrap();
+        let moves = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others), |_| true, |_| None).unwrap();
         let moves: Vec<(String, Vec<BrokerId>)> = moves.into_iter().map(|(tp, to)| (tp.to_string(), to)).collect();
         let expected: Vec<(String, Vec<BrokerId>)> = expected.iter().map(|(tp, to)| ((*tp).to_owned(), ids(to))).collect();
         assert_eq!(moves, expected);
@@ -422,10 +425,17 @@ mod tests {
     }
 
     #[test]
+    fn a_rack_that_has_no_replica_comes_first() {
+        let topics = [topic("t", false, &[&[1, 3], &[4], &[4]])];
+        let rack_of = |id: BrokerId| Some(if id.get() < 3 { "north" } else { "south" });
+        assert_eq!(moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2, 4]), |_| true, rack_of).unwrap()[0].1, ids(&[1, 4]));
+    }
+
+    #[test]
     fn too_few_nodes_are_refused_but_for_internal_topics() {
         check(&[topic("__consumer_offsets", true, &[&[3, 1, 2]])], &[1, 2], &[("__consumer_offsets-0", &[1, 2])]);
         let topics = [topic("t", false, &[&[3, 1, 2]])];
-        let error = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2]), |_| true).unwrap_err();
+        let error = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2]), |_| true, |_| None).unwrap_err();
         assert!(matches!(error, ClusterError::TooFewNodes { replicas: 3, left: 2, .. }), "{error}");
     }
 }

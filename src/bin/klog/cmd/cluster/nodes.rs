@@ -189,7 +189,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             ids = cluster.state().ids();
         }
         let ids = known(&cluster, ids, &mut report);
-        let is_of_all = cluster.state().nodes.iter().all(|node| ids.contains(&node.id()));
+        let mut spreads = cluster.state().nodes.iter().all(|node| ids.contains(&node.id()));
         let turns = if rolling { in_turn(cluster.state(), &ids)? } else { vec![ids] };
         for ids in turns {
             let what = format!("restarting node {}", list_of(&ids));
@@ -208,13 +208,18 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 talk.warn(format!("node {} did not stop and was killed", stopped.id));
             }
             tell(readiness, talk);
+            spreads &= readiness == Readiness::TakesRecords;
             ids.iter().for_each(|id| add(&mut report, *id, "running"));
             if rolling {
                 until_whole(&cluster, &mut ends, talk).await?;
             }
         }
-        if is_of_all {
-            spread_leaders(cluster.state()).await;
+        if spreads {
+            let spreading = async {
+                spread_leaders(cluster.state()).await;
+                Ok(())
+            };
+            interruptible_by(&mut ends, talk, "spreading the leaders", spreading).await?;
         }
         anyhow::Ok(())
     })?;
