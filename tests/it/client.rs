@@ -106,6 +106,23 @@ async fn records_travel_in_every_codec_and_order() {
     }
 }
 
+/// Who merges by time would take it for quiet, and show younger records of the others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partition_may_be_behind_from_a_pause_until_its_leader_has_answered() {
+    let node = Node::start();
+    let client = client(&node, &[]).await;
+    create(&client.admin(), "t", 1, &[]).await;
+    let (mut consumer, only) = (Consumer::new(&client), tp("t", 0));
+    consumer.read_in_turns(1 << 20);
+    consumer.assign(&[(only.clone(), Position::Earliest)]).await.unwrap();
+    for _ in 0..2 {
+        until("it is known to be at its end", || !consumer.is_behind(&only)).await;
+        consumer.pause(&only);
+        assert!(consumer.is_behind(&only));
+        consumer.resume(&only);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nulls_headers_and_times_come_back_as_they_were() {
     let node = Node::start();

@@ -10,7 +10,8 @@ pub const VERB: Verb = Verb {
            N:M, :end, @T1:T2. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
            duration back such as -1h. In a group, a position counts where the group has committed nothing yet. A position beyond the \
            end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
-           marker of a transaction; where timestamps do not rise, it and --tail are not exact. Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
+           marker of a transaction; where timestamps do not rise, it and --tail are not exact: that reads no further back than a run of old records. \
+           Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
            A group's commits follow what the reader has taken from stdout, once a second (-X auto.commit.interval.ms, \
            -X enable.auto.commit=false for none), and a member ends when all is taken. The first 1000 records go through a pipe one by \
            one, so that `| head -2` commits two; later ones in steps as large as the reader keeps up with. What a reader has in a buffer \

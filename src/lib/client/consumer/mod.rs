@@ -130,12 +130,12 @@ impl Consumer {
         self.board.state().group_trouble.as_ref().map(|(since, error)| (since.elapsed(), error.again()))
     }
 
-    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet. Not while it cannot be read. For who
-    /// merges partitions by time (as KIP-695 does).
+    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet, or not since a pause. Not while it
+    /// cannot be read. For who merges partitions by time (as KIP-695 does).
     pub fn is_behind(&self, tp: &TopicPartition) -> bool {
         let state = self.board.state();
         let readable = state.partitions.get(tp).filter(|reading| reading.unread.is_none());
-        readable.is_some_and(|reading| reading.position.zip(reading.end).is_none_or(|(position, end)| position < end))
+        readable.is_some_and(|reading| reading.is_unheard || reading.position.zip(reading.end).is_none_or(|(position, end)| position < end))
     }
 
     /// Where a partition ended when its leader last answered, for this consumer's isolation level. A new leader may say less than there is.
@@ -305,7 +305,7 @@ impl Consumer {
     /// Stops reading a partition for a while. What was read ahead still comes.
     pub fn pause(&mut self, tp: &TopicPartition) {
         if let Some(reading) = self.board.state().partitions.get_mut(tp) {
-            reading.paused = true;
+            (reading.paused, reading.is_unheard) = (true, true);
         }
     }
 

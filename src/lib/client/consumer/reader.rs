@@ -61,6 +61,8 @@ struct Link {
 struct Wanted {
     token: u64,
     ask: Ask,
+    /// Whether it is the first since a pause.
+    was_unheard: bool,
 }
 
 /// Whether fetches are sent now, and how.
@@ -175,7 +177,7 @@ impl Reader {
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
         let share_bytes = state.share_bytes;
-        let waits = share_bytes.is_none() || !state.partitions.values().any(|reading| reading.paused);
+        let waits = share_bytes.is_none() || !state.partitions.values().any(|reading| reading.is_unheard);
         // That the others had nothing says nothing of it.
         if std::mem::take(&mut state.has_resumed) {
             self.links.values_mut().filter(|link| link.failures == 0).for_each(|link| link.not_before = None);
@@ -228,7 +230,7 @@ impl Reader {
                 last_epoch: reading.last_epoch,
                 bytes_max: self.board.config.partition_bytes_max.min(share.unwrap_or(i32::MAX)),
             };
-            by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask }));
+            by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask, was_unheard: reading.is_unheard }));
         }
         // A position in the topic before says nothing of this one, whose records are all new.
         if !reborn.is_empty() {
@@ -390,6 +392,12 @@ impl Reader {
                 }
             }
         }
+        // A session's answer leaves out those that have nothing new.
+        let mut state = self.board.state();
+        for (tp, _) in wanted.iter().filter(|(_, asked)| asked.was_unheard) {
+            state.partitions.entry(tp.clone()).and_modify(|reading| reading.is_unheard = reading.paused);
+        }
+        drop(state);
         let link = self.links.entry(broker).or_default();
         if got_further {
             (link.pace, link.batch_bytes) = (Pace::default(), batch_bytes);

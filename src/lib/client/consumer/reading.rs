@@ -95,6 +95,8 @@ pub(super) struct Reading {
     /// How far there was something to read when its leader last said so. It outlives a move: a fetch session tells only what changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
+    /// From a pause until the first answer after it: `end` is of before.
+    pub(super) is_unheard: bool,
     /// Nothing is asked for from here on.
     pub(super) up_to: Option<Offset>,
     pub(super) failed: bool,
@@ -300,6 +302,7 @@ impl State {
             last_epoch: Epochs::beginning(position).last(),
             end,
             paused,
+            is_unheard: paused,
             up_to: None,
             failed: false,
             not_before: None,

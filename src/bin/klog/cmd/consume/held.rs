@@ -12,6 +12,8 @@ use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
 /// What all partitions that are merged share. One that has more than its part waiting is not read on.
 const HELD_BYTES_MAX: usize = 32 << 20;
+/// What that comes to with the fetches that were under way when partitions were paused.
+const HELD_WITH_OVERSHOOT_BYTES_MAX: usize = 3 * HELD_BYTES_MAX;
 /// The largest such part.
 const PARTITION_BYTES_MAX: usize = 4 << 20;
 /// The smallest: with less, fetches cost more than what they bring.
@@ -182,6 +184,14 @@ impl Merge {
             }
         }
         turned
+    }
+
+    /// What a fetch is to ask each partition for. Where all but a few are paused those get more than their `share`, while there is room: each
+    /// fetch takes its time, however little it brings.
+    pub fn fetch_bytes(&self, share: usize, coming_count: usize) -> usize {
+        let held_bytes: usize = self.waiting.values().map(|queue| queue.bytes_len).sum();
+        let asked_count = coming_count.saturating_sub(self.waiting.values().filter(|queue| queue.paused).count());
+        if held_bytes < HELD_WITH_OVERSHOOT_BYTES_MAX { share.max(PARTITION_BYTES_MAX / asked_count.next_power_of_two()) } else { share }
     }
 
     /// Drops what waits of a partition.
@@ -369,6 +379,7 @@ mod tests {
         assert_eq!([1, 256, 100_000].map(|coming_count| merge.share(coming_count)), [4 << 20, 128 << 10, 32 << 10]);
         (0..256).for_each(|partition| merge.push(&tp(partition), large(0, 128 << 10)));
         assert_eq!(merge.turned(merge.share(0)).len(), 256);
+        assert_eq!([512, 257].map(|coming_count| merge.fetch_bytes(64 << 10, coming_count)), [64 << 10, 4 << 20]);
         take(&mut merge, 255);
         assert_eq!(merge.share(0), 4 << 20);
     }

@@ -140,8 +140,9 @@ impl Reading<'_> {
             }
         }
         let share = merge.share(coming_count);
-        self.consumer.read_in_turns(share);
-        for (tp, is_full) in merge.turned(share) {
+        let turned = merge.turned(share);
+        self.consumer.read_in_turns(merge.fetch_bytes(share, coming_count));
+        for (tp, is_full) in turned {
             // One that came to its end stays paused.
             if is_full {
                 self.consumer.pause(&tp)

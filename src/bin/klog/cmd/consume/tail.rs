@@ -38,6 +38,14 @@ struct Window {
     last: VecDeque<Held>,
     /// What the window that is being read brought.
     fresh: VecDeque<Held>,
+    /// Time and offset of the youngest record of the earliest window that brought any.
+    youngest_of_earliest: Option<(i64, Offset)>,
+}
+
+impl Window {
+    fn new(log_start: Offset, end: Offset) -> Window {
+        Window { log_start, end, start: end, from: end, last: VecDeque::new(), fresh: VecDeque::new(), youngest_of_earliest: None }
+    }
 }
 
 impl Windows {
@@ -48,7 +56,7 @@ impl Windows {
         let ends = Ends::read_as(session, &tps, isolation)?.whole()?;
         let window = |tp: &TopicPartition| {
             let (log_start, end) = ends.of(tp)?;
-            Some((tp.clone(), Window { log_start, end, start: end, from: end, last: VecDeque::new(), fresh: VecDeque::new() }))
+            Some((tp.clone(), Window::new(log_start, end)))
         };
         Ok(Windows { count, partitions: tps.iter().filter_map(window).collect() })
     }
@@ -62,8 +70,8 @@ impl Windows {
             if self.count <= window.last.len() || window.start <= window.log_start {
                 continue;
             }
-            // With enough younger ones elsewhere, those before its own older half are of no use: one alone may be of a clock that is behind.
-            let own = window.last.iter().take(window.last.len().div_ceil(2)).map(|held| (held.timestamp, tp, held.offset)).max();
+            // With enough younger ones elsewhere, those before a whole window of older ones are of no use: a few may be of a clock that is behind.
+            let own = window.youngest_of_earliest.map(|(time, offset)| (time, tp, offset));
             if own.zip(oldest.as_ref()).is_some_and(|(own, (time, tp, offset))| own < (*time, tp, *offset)) {
                 continue;
             }
@@ -88,6 +96,8 @@ impl Windows {
         let count = self.count;
         let Some(window) = self.partitions.get_mut(tp) else { return };
         window.start = window.from;
+        let youngest = window.fresh.iter().map(|held| (held.timestamp, held.offset)).max();
+        window.youngest_of_earliest = youngest.or(window.youngest_of_earliest);
         window.fresh.append(&mut window.last);
         window.last = std::mem::take(&mut window.fresh);
         while count < window.last.len() {
@@ -213,7 +223,7 @@ mod tests {
     /// Finds the last 1,000 of 500 partitions with 2,000 records each, and says how many it read for that.
     fn records_read(time_of: fn(i32, i64) -> i64) -> usize {
         let end = Offset::new(2_000).unwrap();
-        let window = || Window { log_start: Offset::ZERO, end, start: end, from: end, last: VecDeque::new(), fresh: VecDeque::new() };
+        let window = || Window::new(Offset::ZERO, end);
         let mut windows = Windows { count: 1_000, partitions: (0..500).map(|partition| (tp(partition), window())).collect() };
         let mut read_count = 0;
         while let Some(asked) = Some(windows.next()).filter(|asked| !asked.is_empty()) {
@@ -235,10 +245,10 @@ mod tests {
 
     #[test]
     fn many_partitions_are_read_no_further_back_than_their_records_count() {
-        assert_eq!(records_read(|_, offset| offset), 10_000, "all are written to in turn");
-        assert_eq!(records_read(|partition, offset| if partition == 7 { 5_000 + offset } else { offset }), 11_260, "one has them all");
-        assert!(records_read(|_, _| 1) < 20_000, "all are of one millisecond");
+        assert_eq!(records_read(|_, offset| offset), 20_000, "all are written to in turn");
+        assert_eq!(records_read(|partition, offset| if partition == 7 { 5_000 + offset } else { offset }), 21_240, "one has them all");
+        assert!(records_read(|_, _| 1) < 30_000, "all are of one millisecond");
         let skewed = |partition, offset| if partition == 7 && (offset % 10 != 0 || offset == 1_000) { 5_000 + offset } else { offset };
-        assert!(records_read(skewed) < 20_000, "one of its producers is behind");
+        assert!(records_read(skewed) < 30_000, "one of its producers is behind");
     }
 }

@@ -16,7 +16,7 @@ fn asked() -> (Reader, BrokerId, BTreeMap<TopicPartition, Wanted>) {
     reader.board.state().add(&tp, Position::At(Offset::ZERO));
     let token = reader.board.state().partitions[&tp].token;
     let ask = Ask { topic_id: Uuid::ZERO, offset: Offset::ZERO, leader_epoch: None, last_epoch: None, bytes_max: 1 };
-    (reader, BrokerId::new(1).expect("positive"), BTreeMap::from([(tp, Wanted { token, ask })]))
+    (reader, BrokerId::new(1).expect("positive"), BTreeMap::from([(tp, Wanted { token, ask, was_unheard: false })]))
 }
 
 #[test]
