@@ -509,3 +509,16 @@ fn a_partition_that_is_merged_again_does_not_wait_behind_quiet_ones() {
     consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "3000", "-X", "fetch.max.wait.ms=60000"]);
     assert_eq!(consume.timeout(LONG / 2).assert().success().get_output().stdout.len(), line.len() * 3_000);
 }
+
+/// Each is paused with all that it has, and the next one waits until its leader has said so.
+#[test]
+fn partitions_that_were_filled_in_turn_are_followed_without_a_rest_after_each() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "wide", "-p", "300"], b"");
+    let value = "x".repeat(300_000);
+    let record = |number| format!("{{\"partition\":{number},\"timestamp\":{},\"value\":\"{value}\"}}\n", 1_000 + number);
+    ok(&node, &["produce", "wide", "-J"], (0..300).map(record).collect::<String>().as_bytes());
+    let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "300", "-f", "%p\n"]);
+    consume.timeout(LONG / 3).assert().success().stdout(lines(0..=299));
+}

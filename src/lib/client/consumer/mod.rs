@@ -161,7 +161,8 @@ impl Consumer {
 
     /// For who keeps something of every partition, and pauses those of which it has enough. From now on fetches ask each for no more than
     /// `share_bytes`, or a batch where those are larger; little is read ahead; and while a partition is paused no fetch waits at the broker, for
-    /// the partition would wait behind it when it is resumed.
+    /// the partition would wait behind it when it is resumed. A poll ends early once such a partition has been heard of again, for what
+    /// [`Consumer::is_behind`] says may have changed.
     pub fn read_in_turns(&mut self, share_bytes: usize) {
         self.board.state().share_bytes = Some(share_bytes);
     }
@@ -262,6 +263,9 @@ impl Consumer {
             }
             if let Some(error) = &self.board.state().fatal {
                 return Err(error.again());
+            }
+            if std::mem::take(&mut self.board.state().has_heard) {
+                return Ok(None);
             }
             // A permit of `notify_one` is kept, so nothing that arrives between the look above and here is missed. Who waits longer than a
             // member may be away is there all the same.

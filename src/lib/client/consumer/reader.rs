@@ -396,6 +396,8 @@ impl Reader {
         let mut state = self.board.state();
         for (tp, _) in wanted.iter().filter(|(_, asked)| asked.was_unheard) {
             state.partitions.entry(tp.clone()).and_modify(|reading| reading.is_unheard = reading.paused);
+            state.has_heard = state.share_bytes.is_some();
+            self.board.arrived.notify_one();
         }
         drop(state);
         let link = self.links.entry(broker).or_default();

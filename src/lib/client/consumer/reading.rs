@@ -48,6 +48,8 @@ pub(super) struct State {
     pub(super) share_bytes: Option<usize>,
     /// Whether a partition was resumed since the reader last looked.
     pub(super) has_resumed: bool,
+    /// Whether one of those has had its first answer since the caller last polled, where they are read in turns.
+    pub(super) has_heard: bool,
     /// How long a partition may be unreadable before it is given up.
     pub(super) patience: Option<Duration>,
     /// Who was asked for metadata in vain, where nobody answered the last time.
@@ -143,6 +145,7 @@ impl Board {
             control_shown: false,
             share_bytes: None,
             has_resumed: false,
+            has_heard: false,
             patience: None,
             unreachable: None,
             group_trouble: None,
