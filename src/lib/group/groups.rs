@@ -346,14 +346,17 @@ impl Groups {
         for group in groups.values() {
             let held: BTreeSet<&TopicName> = group.offsets.topics().map(|(topic, _)| topic).collect();
             for (topic, id) in held.into_iter().filter_map(|topic| Some(iter::repeat(topic).zip(lives.get(topic)?))).flatten() {
-                // One that is under way for the next topic of that name takes the old one's place by itself, and a tombstone would follow it.
-                let is_left = |at: &TopicPartition| {
-                    let last = under_way.get(&(&group.id, at));
-                    last.is_none_or(|last| last.is_some_and(|committed| committed.topic_id.is_none_or(|of| of == *id)))
+                let needs_tombstone = |partition: &PartitionIndex| {
+                    match under_way.get(&(&group.id, &TopicPartition { topic: topic.clone(), partition: *partition })) {
+                        None => true,
+                        // Its tombstone is under way already.
+                        Some(None) => false,
+                        // One for the next topic of that name takes the old one's place by itself, and a tombstone would follow it.
+                        Some(Some(committed)) => committed.topic_id.is_none_or(|of| of == *id),
+                    }
                 };
-                let all =
-                    group.offsets.in_topic(topic, *id).into_iter().map(|partition| TopicPartition { topic: topic.clone(), partition });
-                records.extend(all.filter(is_left).map(|at| Record::Offset(group.id.clone(), at, None)));
+                let gone = group.offsets.in_topic(topic, *id).into_iter().filter(needs_tombstone);
+                records.extend(gone.map(|partition| group.tombstone(topic, partition)));
             }
         }
         append_in_parts(&mut turn, records);

@@ -185,7 +185,7 @@ impl Group {
         old
     }
 
-    /// The record has all members, so those who come back while one is under way share the next: a thousand at once would write gigabytes.
+    /// The record has all members, so those who come back while one is under way share the next: a thousand at once would write it a thousand times.
     fn write_returns(&mut self, turn: &mut Turn<'_>, returns: Vec<Return>) {
         // A rebalance that has begun meanwhile writes them all at its end, and so does a change of protocols.
         if returns.is_empty() || self.phase != Phase::Stable || self.consumers.is_some() {

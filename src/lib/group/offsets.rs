@@ -248,7 +248,7 @@ impl Group {
     }
 
     /// The record that forgets one offset.
-    fn tombstone(&self, topic: &TopicName, partition: PartitionIndex) -> Record {
+    pub(super) fn tombstone(&self, topic: &TopicName, partition: PartitionIndex) -> Record {
         Record::Offset(self.id.clone(), TopicPartition { topic: topic.clone(), partition }, None)
     }
 
