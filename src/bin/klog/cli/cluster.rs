@@ -52,7 +52,8 @@ const UP: Verb = Verb {
     more: "Returns, or with no -d goes on to show what happens, once every node has acknowledged a record that all nodes hold. \
            Its brokers are written to stdout. Without -d, ^C takes the cluster down; a second one at once. The data stay either way, \
            and the next up goes on with them. If anything goes wrong at the start, all of it is undone. Of a cluster that runs the ports stay, \
-           missing topics are made, and new settings wait for a restart.\n\n\
+           missing topics are made, and new settings wait for a restart. One that was down has its preferred replicas lead again, as after \
+           a restart.\n\n\
            The file of -f is YAML: name, nodes (a number, or a list of {id, port, settings}), port, data, settings (broker keys of every \
            node) and topics ({NAME: {partitions, replicas, configs}}). Flags win over it. Settings are kept for later starts; with -f, those of \
            the file take the place of all that were set before.",
@@ -165,7 +166,8 @@ const RESTART: Verb = Verb {
     name: "restart",
     about: "Stop nodes cleanly and start them again",
     more: "All of them where none is named; those that do not run are started first. --rolling takes one after the other and waits in between \
-           until no partition lacks a replica, so all other nodes have to run. After a restart of all, preferred replicas lead again.",
+           until no partition lacks a replica, so all other nodes have to run. After a restart of all, preferred replicas that \
+           are in sync lead again, unless auto.leader.rebalance.enable is off.",
     examples: &[("klog cluster restart --rolling", "every node, while clients go on")],
     flags: &[NODES, NAME, switch("rolling", "One after the other")],
     verbs: &[],
