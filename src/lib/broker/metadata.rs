@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
-use crate::controller::{Broker, ClusterImage, Resource, Topic};
+use crate::config::{BrokerConfig, Layers, Settings};
+use crate::controller::{Broker, ClusterImage, Resource};
 use crate::log::{DataFolder, FolderError, FolderMeta};
 use crate::types::{BrokerId, Uuid};
 
@@ -213,11 +213,6 @@ impl Metadata {
     /// The settings of this node, by strength.
     pub fn layers<'a>(&'a self, image: &'a ClusterImage) -> Layers<'a> {
         layers(image, self.node_id, &self.fixed)
-    }
-
-    /// The settings that hold for a topic.
-    pub fn topic_config(&self, image: &ClusterImage, topic: &Topic) -> TopicConfig {
-        TopicConfig::read(&self.layers(image), &topic.settings)
     }
 
     /// Whether a client is told of a node: it serves, or did so until a moment ago. One that was stopped counts only `with_stopped`: librdkafka's

@@ -160,11 +160,6 @@ impl FetchSessions {
         FetchSessions { slots_max, next_id: seed, sessions: BTreeMap::new() }
     }
 
-    /// How many sessions there are.
-    pub fn count(&self) -> usize {
-        self.sessions.len()
-    }
-
     /// Whether a request needs no session at all, so that [`FetchSessions`] need not be locked for it.
     pub fn is_sessionless(request: &FetchRequest) -> bool {
         request.session_id == 0 && request.session_epoch == FINAL_EPOCH
@@ -642,7 +637,7 @@ mod tests {
         let mut asked = request(0, 0, &[(0, 0)]);
         let context = sessions.open(later, &mut asked, false).expect("opens");
         assert!(0 < sessions.finish(later, context.kind, false, context.wanted, &mut Vec::new()));
-        assert_eq!(sessions.count(), 1);
+        assert_eq!(sessions.sessions.len(), 1);
     }
 
     #[test]

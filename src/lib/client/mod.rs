@@ -39,8 +39,8 @@ pub use crate::wire::records::{Compression, ControlType, Header, Headers, Timest
 pub use crate::wire::txn_records::TransactionLogValue;
 pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, ClusterInfo, CommittedOffset, ConfigEntry, ConfigKind, ConfigResource, ConfigSource,
-    ConfigSynonym, CreatedTopic, CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata, Isr,
-    ListedOffset, LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential,
+    ConfigSynonym, CreatedTopic, CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata, ListedOffset,
+    LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential,
     TransactionFilter, TransactionInfo, TransactionListing, Unheard,
 };
 pub use config::{Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, Partitioner, ProducerConfig};

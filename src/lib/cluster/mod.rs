@@ -112,11 +112,6 @@ impl Cluster {
         &self.state
     }
 
-    /// The folder of its state.
-    pub fn home(&self) -> &Home {
-        &self.home
-    }
-
     /// Kills a node as a crash would (SIGKILL).
     pub fn kill(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         let process = self.living(id)?;

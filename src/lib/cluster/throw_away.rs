@@ -54,11 +54,6 @@ impl ThrowAway {
     pub fn home(&self) -> &Home {
         &self.home
     }
-
-    /// The folder of all that it has.
-    pub fn folder(&self) -> &Path {
-        self.home.folder()
-    }
 }
 
 impl Drop for ThrowAway {

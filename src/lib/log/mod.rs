@@ -151,6 +151,7 @@ impl Log {
     }
 
     /// Its folder.
+    #[cfg(test)]
     pub fn folder(&self) -> &Path {
         &self.folder
     }

@@ -246,6 +246,7 @@ impl Appender {
     }
 
     /// Whether it holds a window, and so memory and preallocated space.
+    #[cfg(test)]
     pub fn has_window(&self) -> bool {
         self.window.is_some() || self.next.is_some() || self.asked.is_some()
     }
@@ -457,14 +458,6 @@ impl Appender {
             Err(error) if is_unsupported(&error) => Ok(()),
             noted => noted,
         }
-    }
-
-    /// Cuts the file to `end`, which published bytes behind it do not survive: a reader of these must have been told before.
-    pub fn truncate(&mut self, end: u64) -> io::Result<()> {
-        assert!(end <= self.end, "a truncation never lengthens");
-        self.end = end;
-        self.written_back = self.written_back.min(end);
-        self.cut_tail()
     }
 }
 

@@ -64,8 +64,6 @@ pub const SEGMENTS_REMOVED_AT_ONCE_MAX: usize = 64;
 /// Memory that one compaction run has for keys whatever is set, in bytes (the least that Kafka takes while it runs).
 pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 
-/// The largest answer that a node's readiness probe reads, in bytes; its own three are a few hundred.
-pub const PROBE_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// How many tombstones a group coordinator writes in one batch.
 pub const TOMBSTONES_PER_APPEND_MAX: usize = 1_000;
 /// The first of the steps in which a producer's batch is charged to `buffer.memory`, in bytes. They grow with the batch.

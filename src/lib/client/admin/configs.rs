@@ -15,8 +15,6 @@ pub enum ConfigKind {
     Topic,
     /// A broker, by number; the empty name is the default of all brokers.
     Broker,
-    /// A consumer group, by name.
-    Group,
 }
 
 /// One thing that has settings.
@@ -114,7 +112,6 @@ impl ConfigResource {
         match self.kind {
             ConfigKind::Topic => 2,
             ConfigKind::Broker => 4,
-            ConfigKind::Group => 32,
         }
     }
 
@@ -216,7 +213,6 @@ fn subject(resource: &ConfigResource) -> String {
         ConfigKind::Topic => format!("topic '{}'", resource.name),
         ConfigKind::Broker if resource.name.is_empty() => "all brokers".to_owned(),
         ConfigKind::Broker => format!("broker {}", resource.name),
-        ConfigKind::Group => format!("group '{}'", resource.name),
     }
 }
 

@@ -34,9 +34,6 @@ use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::error::ErrorCode;
 
-/// Partition numbers in order, as a replica list or assignment.
-pub type Isr = Vec<BrokerId>;
-
 /// Admin calls of a cluster.
 #[derive(Clone, Debug)]
 pub struct Admin {

@@ -187,11 +187,6 @@ impl Fetched {
 }
 
 impl FetchedBatch<'_> {
-    /// What its records share.
-    pub fn facts(&self) -> &BatchFacts {
-        &self.facts
-    }
-
     /// Its records to show, in order, until `see` breaks.
     pub fn for_each<B>(&self, see: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
         let (base, last) = (self.unpacked.header().base_offset, self.unpacked.header().last_offset());

@@ -39,11 +39,6 @@ impl Gate {
         }
     }
 
-    /// Whether nothing passes now.
-    pub fn is_blocked(&self) -> bool {
-        self.fault.as_ref().is_some_and(|fault| fault.borrow().blocked)
-    }
-
     /// How long a message is held back now.
     pub fn delay(&self) -> Duration {
         self.fault.as_ref().map_or(Duration::ZERO, |fault| fault.borrow().delay)

@@ -333,16 +333,6 @@ impl TopicWriter {
         nudge(&self.accumulator);
     }
 
-    /// How many partitions the topic has, as far as is known.
-    pub fn partitions_count(&self) -> usize {
-        self.queues.len()
-    }
-
-    /// The topic.
-    pub fn topic(&self) -> &TopicName {
-        &self.topic.name
-    }
-
     #[inline]
     fn push_waited(
         &mut self,

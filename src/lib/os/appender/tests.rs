@@ -131,12 +131,6 @@ fn each_byte_is_handed_to_the_disk_once() {
     }
     assert!(appender.end() - handed < WRITTEN_BACK_BYTES_MIN + RUN_BYTES);
     assert!(0 < calls && calls <= appender.end() / WRITTEN_BACK_BYTES_MIN);
-    appender.truncate(3).expect("cuts");
-    assert!(appender.write_back().is_none());
-    for _ in 0..300 {
-        appender.append(&[&[8; 10_000]]).expect("appends");
-    }
-    assert_eq!(appender.write_back().map(|job| job.from), Some(3), "what was written anew goes again");
 }
 
 #[test]
@@ -231,10 +225,6 @@ fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
         assert!(0 < padded_count, "{bytes_len}");
         assert_eq!(appender.file().bytes_len().expect("a length"), appender.end(), "a full file has no tail");
         assert!(content(appender.file(), appender.end()) == want, "no byte differs");
-        // After a cut it has to be busy again.
-        appender.truncate(3_000_000).expect("cuts");
-        appender.append_reserved(&[&[7; 1000]]).expect("appends");
-        assert_eq!(appender.file().bytes_len().expect("a length"), 3_001_000);
     }
 }
 

@@ -115,11 +115,6 @@ impl BatchBuilder {
         self.bytes.len()
     }
 
-    /// What the batch will measure when its records shrink to `ratio` of their size.
-    pub fn estimated_len(&self, ratio: f64) -> usize {
-        HEADER_LEN + ((self.bytes.len() - HEADER_LEN) as f64 * ratio) as usize
-    }
-
     /// Adds a record behind the last one and returns its offset delta.
     ///
     /// `timestamp` is in milliseconds since 1970, −1 for none.

@@ -55,11 +55,6 @@ impl Compression {
             Compression::Zstd => "zstd",
         }
     }
-
-    /// The codec of that name.
-    pub fn from_name(name: &str) -> Option<Compression> {
-        Compression::ALL.into_iter().find(|compression| compression.name() == name)
-    }
 }
 
 impl fmt::Display for Compression {

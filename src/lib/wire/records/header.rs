@@ -50,11 +50,6 @@ impl Attributes {
         Attributes(bits)
     }
 
-    /// The field as it stands.
-    pub fn bits(self) -> i16 {
-        self.0
-    }
-
     /// What packed the records.
     pub fn compression(self) -> Result<Compression, RecordError> {
         let codec = (self.0 & Self::CODEC) as u8;
