@@ -13,7 +13,7 @@ use super::start::{Before, Undo};
 use super::{Cluster, ClusterError, ClusterState, NODES_MAX, NodeState, State, probe, start};
 use crate::client::{Client, ClientConfig, ClientError, ErrorCode, QuorumInfo, TopicInfo, Topics};
 use crate::types::limits::VOTERS_MIN;
-use crate::types::{BrokerId, TopicName, TopicPartition, Voting};
+use crate::types::{BrokerId, Host, Placement, TopicName, TopicPartition, Voting};
 
 /// Between two looks at replicas that move, or at a quorum that changes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -350,8 +350,8 @@ fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartiti
     held.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
 }
 
-/// Each replica of the node goes to the one of the others that has fewest, in a rack that has none if it can, and to one that does not serve only
-/// where there is no other. An internal topic may have fewer replicas afterwards; one that somebody made with so many may not.
+/// Each replica of the node goes to one of the others, as a new one would. An internal topic may have fewer replicas afterwards; one that somebody
+/// made with so many may not.
 fn moves<'a>(
     topics: impl Iterator<Item = &'a TopicInfo>,
     id: BrokerId,
@@ -360,28 +360,18 @@ fn moves<'a>(
     rack_of: impl Fn(BrokerId) -> Option<&'a str>,
 ) -> Result<Vec<Move>, ClusterError> {
     let topics: Vec<&TopicInfo> = topics.collect();
-    let away: BTreeSet<BrokerId> = others.iter().copied().filter(|other| !serves(*other)).collect();
-    let mut held: BTreeMap<BrokerId, usize> = others.iter().map(|other| (*other, 0)).collect();
-    for replica in topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
-        held.entry(*replica).and_modify(|count| *count += 1);
-    }
+    let hosts = others.iter().map(|other| Host { id: *other, rack: rack_of(*other), is_active: serves(*other) });
+    let mut placement = Placement::new(hosts, topics.iter().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]));
     let mut moves = Vec::new();
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&id)) {
             let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            let free = held.iter().filter(|(other, _)| !partition.replicas.contains(other));
-            let racks: Vec<&str> = partition.replicas.iter().filter(|stays| **stays != id).filter_map(|stays| rack_of(*stays)).collect();
-            let shares_rack = |other: BrokerId| rack_of(other).is_some_and(|rack| racks.contains(&rack));
-            let to = free.min_by_key(|(other, count)| (away.contains(other), shares_rack(**other), **count)).map(|(other, _)| *other);
-            let mut replicas = partition.replicas.clone();
-            match to {
-                Some(to) => {
-                    replicas.iter_mut().filter(|replica| **replica == id).for_each(|replica| *replica = to);
-                    held.entry(to).and_modify(|count| *count += 1);
-                }
-                None if topic.internal && 1 < replicas.len() => replicas.retain(|replica| *replica != id),
-                None => return Err(ClusterError::TooFewNodes { tp, replicas: replicas.len(), left: others.len() }),
-            }
+            let had = &partition.replicas;
+            let replicas = match placement.replace(had, id) {
+                Some(replicas) => replicas,
+                None if topic.internal && 1 < had.len() => had.iter().copied().filter(|replica| *replica != id).collect(),
+                None => return Err(ClusterError::TooFewNodes { tp, replicas: had.len(), left: others.len() }),
+            };
             moves.push((tp, replicas));
         }
     }

@@ -41,13 +41,6 @@ pub enum Command {
     },
     /// Nodes that lead too few of the partitions whose first replica they are lead them again, where they are in sync.
     BalanceLeaders,
-    /// Replicas leave a node that is to go, a few partitions at a time: to be asked again until none is left.
-    Drain {
-        /// The node.
-        broker: BrokerId,
-        /// How many partitions may be on their way at once.
-        moving_max: usize,
-    },
     /// New topics.
     CreateTopics {
         /// The topics.

@@ -4,12 +4,11 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
-use crate::types::{BrokerId, PartitionIndex, TopicName, limits};
+use crate::types::{BrokerId, PartitionIndex, Placement, TopicName, limits};
 
 use super::command::{Assignment, MorePartitions, NewTopic, Replication, Resource};
 use super::decide::{Rules, once};
 use super::image::{ClusterImage, Partition, Topic};
-use super::placement::Placement;
 use super::record::Record;
 use super::refusal::Refusal;
 use super::reply::{Created, Grown};
@@ -57,7 +56,7 @@ pub(super) fn topics(
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<Created, Refusal>)> {
     let asked = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(partitions_asked(topic, rules.config)));
-    let (mut placement, lookalikes) = (Placement::new(image), Lookalikes::new());
+    let (mut placement, lookalikes) = (image.placement(), Lookalikes::new());
     let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
     let mut spellings: Option<BTreeMap<_, _>> =
         rules.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect());
@@ -135,7 +134,7 @@ fn made_before(topic: &Topic) -> Created {
 
 /// A partition nobody has written to: whoever is active is in sync.
 fn new_partition(index: i32, replicas: &[BrokerId], placement: &Placement<'_>) -> Result<(PartitionIndex, Partition), Refusal> {
-    let isr = placement.active_of(replicas);
+    let isr: Vec<BrokerId> = replicas.iter().copied().filter(|id| placement.is_active(*id)).collect();
     let leader = Some(*isr.first().ok_or(Refusal::NobodyActive { partition: index })?);
     let index = PartitionIndex::new(index).expect("counted from 0");
     Ok((index, Partition { replicas: replicas.to_vec(), isr, leader, ..Partition::default() }))
@@ -191,11 +190,13 @@ fn place_new(topic: &NewTopic, placement: &mut Placement<'_>, rules: &Rules<'_>)
     if count < 1 {
         return Err(Refusal::PartitionsNotPositive);
     }
-    if nodes < replicas_count {
-        return Err(Refusal::TooFewNodes { asked: replicas_asked, nodes });
-    }
     placement.begin_topic(std::iter::empty());
-    Ok((0..count).map(|_| placement.place(replicas_count)).collect())
+    (0..count).map(|_| place(replicas_count, placement)).collect()
+}
+
+fn place(replicas_count: usize, placement: &mut Placement<'_>) -> Result<Vec<BrokerId>, Refusal> {
+    let asked = i16::try_from(replicas_count).unwrap_or(i16::MAX);
+    placement.place(replicas_count).ok_or_else(|| Refusal::TooFewNodes { asked, nodes: placement.nodes_count() })
 }
 
 fn check_assignments(topic: &NewTopic, placement: &Placement<'_>) -> Result<Vec<Vec<BrokerId>>, Refusal> {
@@ -250,7 +251,7 @@ pub(super) fn partitions(
     topics: &[MorePartitions],
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<Grown, Refusal>)> {
-    let mut placement = Placement::new(image);
+    let mut placement = image.placement();
     let mut made = 0;
     once(topics, |topic| topic.topic.clone(), |topic| format!("Topic '{}'", topic.topic))
         .into_iter()
@@ -289,13 +290,9 @@ fn partitions_one(
             return Err(Refusal::BadAssignment { why });
         }
         Some(rows) => rows.iter().map(|row| check_replicas(row, Some(replicas_count), placement)).collect::<Result<Vec<_>, _>>()?,
-        None if placement.nodes_count() < replicas_count => {
-            let asked = i16::try_from(replicas_count).unwrap_or(i16::MAX);
-            return Err(Refusal::TooFewNodes { asked, nodes: placement.nodes_count() });
-        }
         None => {
             placement.begin_topic(topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied()));
-            (0..new_count).map(|_| placement.place(replicas_count)).collect()
+            (0..new_count).map(|_| place(replicas_count, placement)).collect::<Result<_, _>>()?
         }
     };
     let partitions =

@@ -64,7 +64,6 @@ pub fn decide(image: &ClusterImage, command: &Command, rules: &mut Rules<'_>) ->
             Reply::Reassigned(reassign::partitions(image, partitions, *replication_may_change, rules, &mut records))
         }
         Command::BalanceLeaders => Reply::Balanced { moved_count: elect::balance(image, rules, &mut records) },
-        Command::Drain { broker, moving_max } => Reply::Drained(reassign::drain(image, *broker, *moving_max, rules, &mut records)),
         Command::CreateTopics { topics, .. } => Reply::Created(create::topics(image, topics, rules, &mut records)),
         Command::DeleteTopics { topics, by_operator } => {
             Reply::Deleted(delete(image, topics, *by_operator || rules.config.delete_topics, &mut records))
@@ -118,7 +117,6 @@ fn is_validation(command: &Command) -> bool {
         | Command::AlterPartitions { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
-        | Command::Drain { .. }
         | Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds

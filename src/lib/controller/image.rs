@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::config::Settings;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid};
+use crate::types::{BrokerEpoch, BrokerId, Host, LeaderEpoch, PartitionIndex, Placement, ProducerId, TopicId, TopicName, Uuid};
 
 use super::access::Access;
 use super::command::Resource;
@@ -141,6 +141,12 @@ impl ClusterImage {
     /// The nodes, by number.
     pub fn brokers(&self) -> impl ExactSizeIterator<Item = &Broker> {
         self.brokers.values()
+    }
+
+    /// What the nodes carry, to place more on them.
+    pub(super) fn placement(&self) -> Placement<'_> {
+        let hosts = self.brokers().map(|broker| Host { id: broker.id, rack: broker.rack.as_deref(), is_active: broker.is_active() });
+        Placement::new(hosts, self.topics().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]))
     }
 
     /// The node of that number.

@@ -13,7 +13,6 @@ mod elect;
 mod image;
 mod isr;
 mod leases;
-mod placement;
 #[cfg(test)]
 mod properties;
 mod reassign;
@@ -34,5 +33,5 @@ pub use image::{Broker, ClusterImage, Partition, Topic};
 pub use leases::{Leases, Silent};
 pub use record::{Record, RecordError};
 pub use refusal::{Ineligibility, Refusal};
-pub use reply::{Altered, Created, Drained, Elected, Grown, IsrAnswer, Reassigned, Removed, Reply};
+pub use reply::{Altered, Created, Elected, Grown, IsrAnswer, Reassigned, Removed, Reply};
 pub use size::{TooLarge, check_size};

@@ -108,10 +108,9 @@ impl Run {
             14 => _ = self.decide(&Command::EndShutdown(self.life(node, step.odd))),
             15 => _ = self.decide(&Command::UnregisterBroker { broker: node }),
             16..23 => self.propose(step),
-            23..25 => self.reassign(step),
+            23..25 | 27 => self.reassign(step),
             25 => _ = self.decide(&Command::ElectLeaders { election: Election::Preferred, partitions: None }),
             26 => _ = self.decide(&Command::BalanceLeaders),
-            27 => _ = self.decide(&Command::Drain { broker: node, moving_max: 2 }),
             28 => {
                 let topic = TOPICS[usize::from(step.partition) % TOPICS.len()].to_owned();
                 let value = (step.some % 3 + 1).to_string();

@@ -1,4 +1,4 @@
-//! Replicas that move to other nodes (KIP-455), and nodes that are emptied so. Rules of Kafka's
+//! Replicas that move to other nodes (KIP-455). Rules of Kafka's
 //! `ReplicationControlManager.alterPartitionReassignments`; must never know how records are copied.
 //!
 //! While it moves, a partition's replicas are those that it is to have, then those that go. It is done (`change.rs`) when all that it is to have
@@ -13,10 +13,9 @@ use super::command::Reassignment;
 use super::create::check_replicas;
 use super::decide::Rules;
 use super::image::{ClusterImage, Partition};
-use super::placement::Placement;
 use super::record::Record;
 use super::refusal::Refusal;
-use super::reply::{Drained, Reassigned};
+use super::reply::Reassigned;
 
 /// Decides Reassign.
 pub(super) fn partitions(
@@ -27,7 +26,7 @@ pub(super) fn partitions(
     records: &mut Vec<Record>,
 ) -> Vec<((String, i32), Result<Reassigned, Refusal>)> {
     let electorate = Electorate::new(image, rules);
-    let placement = Placement::new(image);
+    let placement = image.placement();
     let mut seen = BTreeSet::new();
     let mut one = |row: &Reassignment| {
         let unknown = || Refusal::UnknownPartition { topic: row.topic.clone(), partition: row.partition };
@@ -77,40 +76,4 @@ fn taken_back(now: &Partition) -> Result<Next<'_>, Refusal> {
         return Err(Refusal::NoReassignment);
     }
     Ok(Next::of(now).with_replicas(settled(now).collect(), Vec::new(), Vec::new()))
-}
-
-/// Decides Drain.
-pub(super) fn drain(
-    image: &ClusterImage,
-    broker: BrokerId,
-    moving_max: usize,
-    rules: &Rules<'_>,
-    records: &mut Vec<Record>,
-) -> Result<Drained, Refusal> {
-    if image.broker(broker).is_none() {
-        return Err(Refusal::NotRegistered { id: broker });
-    }
-    let electorate = Electorate::new(image, rules);
-    let mut placement = Placement::new(image);
-    let held = || image.topics().flat_map(|topic| &topic.partitions).filter(|partition| partition.replicas.contains(&broker));
-    let moving_count = held().filter(|partition| partition.removing.contains(&broker)).count();
-    let mut drained = Drained { moving_count, waiting_count: 0, stuck_count: 0 };
-    electorate.sweep(image, records, |partition| {
-        if !partition.replicas.contains(&broker) || partition.removing.contains(&broker) {
-            return None;
-        }
-        // One that moves already is not disturbed.
-        let is_busy = !partition.adding.is_empty() || !partition.removing.is_empty();
-        if is_busy || moving_max <= drained.moving_count {
-            drained.waiting_count += 1;
-            return None;
-        }
-        let Some(target) = placement.replace(&partition.replicas, broker) else {
-            drained.stuck_count += 1;
-            return None;
-        };
-        drained.moving_count += 1;
-        Some(moved(partition, target, false).expect("as many replicas as before"))
-    });
-    Ok(drained)
 }

@@ -25,8 +25,6 @@ pub enum Reply {
         /// Partitions that another replica leads now.
         moved_count: usize,
     },
-    /// To Drain.
-    Drained(Result<Drained, Refusal>),
     /// To CreateTopics: the name, and what was made.
     Created(Vec<(String, Result<Created, Refusal>)>),
     /// To DeleteTopics: the key, and what is gone.
@@ -66,17 +64,6 @@ pub struct IsrAnswer {
 /// A reassignment that has begun, ended or been taken back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reassigned;
-
-/// How far a node is emptied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Drained {
-    /// Partitions that are on their way from it.
-    pub moving_count: usize,
-    /// Partitions that wait for their turn.
-    pub waiting_count: usize,
-    /// Partitions that cannot move: there is no other node that could take them.
-    pub stuck_count: usize,
-}
 
 /// A topic that was made.
 #[derive(Clone, Debug, PartialEq, Eq)]

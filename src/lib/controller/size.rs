@@ -39,7 +39,6 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
         | Command::AlterPartitions { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
-        | Command::Drain { .. }
         | Command::DeleteTopics { .. }
         | Command::CreatePartitions { .. }
         | Command::ElectLeaders { .. }

@@ -202,17 +202,11 @@ impl Bench {
                 };
                 answers.iter().map(line).collect()
             }
-            Reply::Registered(Err(refusal))
-            | Reply::Broker(Err(refusal))
-            | Reply::IsrAnswered(Err(refusal))
-            | Reply::Drained(Err(refusal)) => {
+            Reply::Registered(Err(refusal)) | Reply::Broker(Err(refusal)) | Reply::IsrAnswered(Err(refusal)) => {
                 format!("refused. {refusal}\n")
             }
             Reply::Reassigned(entries) => lines(entries, |(topic, n)| format!("{topic}-{n}"), |_: &Reassigned| "accepted".to_owned()),
             Reply::Balanced { moved_count } => format!("{moved_count} moved\n"),
-            Reply::Drained(Ok(Drained { moving_count, waiting_count, stuck_count })) => {
-                format!("{moving_count} moving, {waiting_count} waiting, {stuck_count} stuck\n")
-            }
             Reply::Created(entries) => lines(entries, String::clone, |made| {
                 format!("made #{} {} x {}", made.id.to_bytes()[0], made.partitions_count, made.replicas_count)
             }),
@@ -259,7 +253,6 @@ impl Bench {
                 Command::Reassign { partitions, replication_may_change: !same_count }
             }
             "balance" => Command::BalanceLeaders,
-            "drain" => Command::Drain { broker: self.life(rest[0]).broker, moving_max: number(rest[1]) },
             "create" => Command::CreateTopics { topics: items(rest).map(new_topic).collect(), validate_only },
             "demand" => {
                 let topics = rest

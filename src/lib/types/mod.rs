@@ -4,6 +4,7 @@ pub mod limits;
 pub mod pattern;
 
 mod ids;
+mod placement;
 mod positions;
 mod shown;
 mod time;
@@ -16,6 +17,7 @@ pub use ids::{
     BrokerEpoch, BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
     TransactionalId, Uuid,
 };
+pub use placement::{Host, Placement};
 pub use positions::{LeaderEpoch, Offset, RecordCount, Sequence};
 pub use shown::shown_key;
 pub use time::{Clock, SystemClock, Tick, WallMs};

@@ -286,7 +286,6 @@ fn to_request(command: &Command) -> Option<ControlRequest> {
         | Command::UnregisterBroker { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
-        | Command::Drain { .. }
         | Command::CreateTopics { .. }
         | Command::DeleteTopics { .. }
         | Command::CreatePartitions { .. }
@@ -455,7 +454,6 @@ fn control_reply(Done { reply, index }: Done) -> ControlResponse {
         Reply::Broker(_)
         | Reply::Reassigned(_)
         | Reply::Balanced { .. }
-        | Reply::Drained(_)
         | Reply::Created(_)
         | Reply::Deleted(_)
         | Reply::Grown(_)

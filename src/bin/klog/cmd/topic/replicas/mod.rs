@@ -2,12 +2,12 @@
 
 mod plan;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo, Topics};
-use klog::types::{BrokerId, TopicPartition};
+use klog::types::{BrokerId, Host, Placement, TopicPartition};
 use serde_json::{Value, json};
 
 use super::{find, lacking};
@@ -16,7 +16,7 @@ use crate::flags::{self, assignment, duration, number, text, texts};
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;
-use plan::{Place, Places, Present};
+use plan::{Present, choose};
 
 /// How long a move is waited for where nothing else is said.
 const WAIT_MAX: Duration = Duration::from_secs(300);
@@ -156,17 +156,14 @@ fn spread(
     count: Option<usize>,
     allowed: &BTreeSet<BrokerId>,
 ) -> Result<Vec<Move>, Failure> {
-    let mut places: BTreeMap<BrokerId, Place> =
-        cluster.brokers.iter().map(|(id, broker)| (*id, Place { rack: broker.rack.clone(), replicas: 0 })).collect();
-    for id in cluster.topics.values().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
-        places.entry(*id).and_modify(|place| place.replicas += 1);
-    }
-    let mut places = Places::new(places);
+    let hosts = cluster.brokers.iter().map(|(id, broker)| Host { id: *id, rack: broker.rack.as_deref(), is_active: true });
+    let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
+    let mut placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
     let mut moves = Vec::new();
     for partition in partitions {
         let count = count.unwrap_or(partition.replicas.len());
         let present = Present { replicas: &partition.replicas, in_sync: &partition.in_sync, leader: partition.leader };
-        let Some(to) = places.choose(present, count, allowed) else {
+        let Some(to) = choose(&mut placement, present, count, allowed) else {
             let text = format!("topic '{}' cannot have {count} replicas on {} brokers ({})", topic.name, allowed.len(), list_of(allowed));
             return Err(Failure::failed("too_few_brokers", text).hint("klog cluster info shows the brokers"));
         };
