@@ -435,6 +435,17 @@ fn who_follows_by_time_waits_for_older_records_that_are_on_their_way() {
 }
 
 #[test]
+fn a_count_is_not_filled_with_what_is_younger_than_records_that_did_not_come_in_time() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    timed(&node, "0", &[10, 20]);
+    timed(&node, "1", &[30]);
+    let slow = ["-X", "max.partition.fetch.bytes=100", "-X", "fetch.min.bytes=10000", "-X", "fetch.max.wait.ms=30000"];
+    let output = klog(&node, &[&["consume", "t", "--order", "time", "-e", "-c", "2", "--timeout", "1s"][..], &slow].concat(), b"");
+    assert!(output.status.code() == Some(1) && b"10\n".starts_with(&output.stdout), "{output:?}");
+}
+
+#[test]
 fn a_segment_that_was_cut_short_is_told_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = Node::open(folder.path(), &["--set", "log.roll.ms=1"]);

@@ -143,6 +143,24 @@ fn who_follows_reads_a_topic_that_is_made_again() {
     following.expect("2\n");
 }
 
+#[test]
+fn who_follows_misses_a_partition_and_not_the_topic_that_was_made_again_with_fewer() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["produce", "t", "-p", "1"], b"1\n");
+    let mut following = Following::start(&node, &["t", "-X", "metadata.max.age.ms=50", "--timeout", "30s"]);
+    following.expect("1\n");
+    // It must not see the time between the two topics, however long that is.
+    following.signal(Signal::SIGSTOP);
+    remake(&node, "t", "2\n");
+    following.signal(Signal::SIGCONT);
+    following.expect("2\n");
+    hears(&mut following, "there is no partition 1");
+    ok(&node, &["topic", "grow", "t", "+1"], b"");
+    ok(&node, &["produce", "t", "-p", "1"], b"3\n");
+    following.expect("3\n");
+}
+
 /// As under a pager.
 #[test]
 fn a_member_whose_reader_pauses_says_that_records_may_come_again() {

@@ -3,12 +3,16 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use super::{Client, ClientError, Lane, Target, Topics, lock};
 use crate::types::BrokerId;
 use crate::wire::api::Request;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use crate::wire::error::ErrorCode;
+
+/// How long a member that leaves looks for its coordinator. Somebody waits for the end of the process meanwhile.
+const LEAVE_MAX: Duration = Duration::from_secs(3);
 
 /// What has a coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,7 +87,21 @@ impl Client {
         self.at_coordinator_of(&Coordinated::Group(group.to_owned()), i16::MAX, request, code, is_elsewhere).await
     }
 
-    /// The same for whatever has a coordinator, in a version of at most `cap`; `retried` says after which errors it is asked again.
+    /// The same for the last request of a member, which is tried for three seconds, and once where no broker can be reached. Any answer of the
+    /// coordinator will do: one that refuses does not know the member.
+    pub(crate) async fn take_leave<R: Request>(
+        &self,
+        group: &str,
+        request: &R,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<(), ClientError> {
+        let hasty = Client { unreachable_max: Duration::ZERO, ..self.clone() };
+        let told = tokio::time::timeout(LEAVE_MAX, hasty.at_coordinator(group, request, code)).await;
+        let of = || Coordinated::Group(group.to_owned()).to_string();
+        told.unwrap_or_else(|_| Err(ClientError::broker(of(), ErrorCode::CoordinatorNotAvailable, None))).map(drop)
+    }
+
+    /// [`Client::at_coordinator`] for whatever has a coordinator, in a version of at most `cap`; `retried` says after which errors it is asked again.
     pub(crate) async fn at_coordinator_of<R: Request>(
         &self,
         of: &Coordinated,

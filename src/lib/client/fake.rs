@@ -18,6 +18,7 @@ use crate::wire::api::k02_list_offsets::{
 use crate::wire::api::k03_metadata::{MetadataResponse, ResponseBroker, ResponsePartition, ResponseTopic};
 use crate::wire::api::k10_find_coordinator::{FindCoordinatorResponse, ResponseCoordinator};
 use crate::wire::api::k11_join_group::{JoinGroupResponse, ResponseMember};
+use crate::wire::api::k13_leave_group::LeaveGroupResponse;
 use crate::wire::api::k14_sync_group::SyncGroupResponse;
 use crate::wire::api::k17_sasl_handshake::SaslHandshakeResponse;
 use crate::wire::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
@@ -174,6 +175,7 @@ impl Broker {
                 let members = vec![ResponseMember { metadata, ..<_>::default() }];
                 JoinGroupResponse { error_code, skip_assignment: true, members, ..<_>::default() }.put(v, out);
             }
+            ApiKey::LeaveGroup => LeaveGroupResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::SyncGroup => SyncGroupResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::InitProducerId => InitProducerIdResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::AddPartitionsToTxn => {

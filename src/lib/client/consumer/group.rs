@@ -473,7 +473,8 @@ impl Group {
 
     /// The caller has not polled for `max.poll.interval.ms`: others get the partitions until it does.
     async fn pause(&mut self) -> Step {
-        leave(&self.client, &self.group, &self.board.state_membership(), "the member has not polled for too long").await;
+        // Where it fails, the session's end does the same later.
+        let _ = leave(&self.client, &self.group, &self.board.state_membership(), "the member has not polled for too long").await;
         // A static member cannot leave: it is silent from now on.
         self.generation = None;
         Step::Outside
@@ -481,15 +482,13 @@ impl Group {
 }
 
 /// Leaves a group at once. Static members stay: that is what they are for.
-pub(super) async fn leave(client: &Client, group: &str, membership: &Membership, reason: &str) {
+pub(super) async fn leave(client: &Client, group: &str, membership: &Membership, reason: &str) -> Result<(), ClientError> {
     if membership.member_id.is_empty() || membership.instance_id.is_some() {
-        return;
+        return Ok(());
     }
     let member = RequestMember { member_id: membership.member_id.clone(), group_instance_id: None, reason: Some(reason.to_owned()) };
     let request = LeaveGroupRequest { group_id: group.to_owned(), member_id: membership.member_id.clone(), members: vec![member] };
-    let Ok(coordinator) = client.coordinator(group).await else { return };
-    // Where it fails, the session's end does the same later.
-    let _ = client.call(coordinator, &request).await;
+    client.take_leave(group, &request, |response| response.error_code).await
 }
 
 fn ms(duration: Duration) -> i32 {

@@ -122,8 +122,8 @@ impl Member {
     /// One heartbeat, and what follows from its answer.
     async fn follow(&mut self) -> Result<(), Step> {
         if self.board.is_away(&self.board.state()) {
-            // Others get the partitions until the caller polls again.
-            leave(&self.client, &self.group, &self.board.state_membership()).await;
+            // Others get the partitions until the caller polls again: at once, or when the session ends.
+            let _ = leave(&self.client, &self.group, &self.board.state_membership()).await;
             return Err(Step::Outside);
         }
         self.heartbeat(Say::Alive).await?;
@@ -361,9 +361,9 @@ impl Member {
 }
 
 /// Leaves a group at once. A static member stays in it, and what it has waits for it until its session is over.
-pub(super) async fn leave(client: &Client, group: &str, membership: &Membership) {
+pub(super) async fn leave(client: &Client, group: &str, membership: &Membership) -> Result<(), ClientError> {
     if membership.generation.is_none() {
-        return;
+        return Ok(());
     }
     let request = ConsumerGroupHeartbeatRequest {
         group_id: group.to_owned(),
@@ -372,9 +372,7 @@ pub(super) async fn leave(client: &Client, group: &str, membership: &Membership)
         instance_id: membership.instance_id.clone(),
         ..ConsumerGroupHeartbeatRequest::default()
     };
-    let Ok(coordinator) = client.coordinator(group).await else { return };
-    // Where it fails, the session's end does the same later.
-    let _ = client.call(coordinator, &request).await;
+    client.take_leave(group, &request, |response| response.error_code).await
 }
 
 #[cfg(test)]

@@ -130,12 +130,13 @@ impl Consumer {
         self.board.state().group_trouble.as_ref().map(|(since, error)| (since.elapsed(), error.again()))
     }
 
-    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet, or not since a pause. Not while it
-    /// cannot be read. For who merges partitions by time (as KIP-695 does).
+    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet, or not since a pause. While it
+    /// cannot be read, only what its leader has said counts. For who merges partitions by time (as KIP-695 does).
     pub fn is_behind(&self, tp: &TopicPartition) -> bool {
         let state = self.board.state();
-        let readable = state.partitions.get(tp).filter(|reading| reading.unread.is_none());
-        readable.is_some_and(|reading| reading.is_unheard || reading.position.zip(reading.end).is_none_or(|(position, end)| position < end))
+        let Some(reading) = state.partitions.get(tp) else { return false };
+        let has_more = reading.position.zip(reading.end).map(|(position, end)| position < end);
+        has_more == Some(true) || reading.unread.is_none() && (reading.is_unheard || has_more.is_none())
     }
 
     /// Where a partition ended when its leader last answered, for this consumer's isolation level. A new leader may say less than there is.
@@ -404,14 +405,15 @@ impl Consumer {
         &self.client
     }
 
-    /// Leaves the group and ends the background work. Commit before.
+    /// Leaves the group and ends the background work. Commit before. Fails where the coordinator cannot be told within three seconds: the group
+    /// waits for the member until its session is over then.
     pub async fn close(mut self) -> Result<(), ClientError> {
         if let Some(task) = self.group.take() {
             task.abort();
             let membership = self.board.state_membership();
             match self.board.config.group_protocol {
-                GroupProtocol::Classic => group::leave(&self.client, self.group_id()?, &membership, "the consumer is closed").await,
-                GroupProtocol::Consumer => member::leave(&self.client, self.group_id()?, &membership).await,
+                GroupProtocol::Classic => group::leave(&self.client, self.group_id()?, &membership, "the consumer is closed").await?,
+                GroupProtocol::Consumer => member::leave(&self.client, self.group_id()?, &membership).await?,
             }
         }
         Ok(())
@@ -445,7 +447,9 @@ impl Drop for Consumer {
 mod tests {
     use super::*;
     use crate::client::ClientConfig;
+    use crate::client::fake::Broker;
     use crate::types::PartitionIndex;
+    use crate::wire::api::ApiKey;
 
     #[tokio::test]
     async fn who_joined_a_group_and_is_no_member_of_it_commits_nothing() {
@@ -478,5 +482,37 @@ mod tests {
             drop(state);
             assert_eq!(consumer.waits_for_leader(&tp), waits, "{position:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn what_a_leader_had_is_still_to_come_while_it_is_away() {
+        let consumer = Consumer::new(&Client::new(ClientConfig::new("h:1")));
+        let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("positive") };
+        for (end, is_behind) in [(None, false), (Offset::new(0), false), (Offset::new(1), true)] {
+            let mut state = consumer.board.state();
+            state.add(&tp, Position::At(Offset::ZERO));
+            for reading in state.partitions.values_mut() {
+                reading.end = end;
+                reading.failed_now(ClientError::NoLeader { tp: tp.clone() });
+            }
+            drop(state);
+            assert_eq!(consumer.is_behind(&tp), is_behind, "{end:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_member_leaves_at_a_coordinator_that_has_moved() {
+        // Each is refused the first time.
+        let broker = Broker::start(|api, heard| {
+            let is_first = heard.iter().filter(|heard| **heard == api).count() == 1;
+            let leaves = matches!(api, ApiKey::LeaveGroup | ApiKey::ConsumerGroupHeartbeat);
+            Some(if leaves && is_first { ErrorCode::NotCoordinator } else { ErrorCode::None })
+        })
+        .await;
+        let client = broker.client(|config| config.retry_backoff = Duration::ZERO);
+        let membership = Membership { generation: Some(1), member_id: "m".to_owned(), instance_id: None };
+        group::leave(&client, "g", &membership, "").await.expect("is told");
+        member::leave(&client, "g", &membership).await.expect("is told");
+        assert_eq!([ApiKey::LeaveGroup, ApiKey::ConsumerGroupHeartbeat].map(|api| broker.heard(api)), [2, 2]);
     }
 }

@@ -205,7 +205,11 @@ impl Reader {
             let Some(partition) = topic.and_then(|topic| topic.partition(tp.partition)) else {
                 self.refresh_wanted = true;
                 if MISSING_MAX <= now.duration_since(*reading.missing_since.get_or_insert(now)) {
-                    lost.push((tp.clone(), reading.token, ClientError::UnknownTopic { topic: tp.topic.clone() }));
+                    let error = match topic {
+                        Some(topic) => ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() },
+                        None => ClientError::UnknownTopic { topic: tp.topic.clone() },
+                    };
+                    lost.push((tp.clone(), reading.token, error));
                 }
                 continue;
             };

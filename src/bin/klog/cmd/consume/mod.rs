@@ -76,8 +76,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if options.count == Some(0) || options.tail.is_none() && plan.is_done() {
         return if failed { Err(Silent(FAILED).into()) } else { Ok(()) };
     }
-    let leaderless = if plan.has_end() { BTreeSet::new() } else { tell_leaderless(&session, &topics, &options, talk) };
     let windows = options.tail.map(|count| Windows::new(&session, &options, &topics, count)).transpose()?;
+    let leaderless = if plan.has_end() { BTreeSet::new() } else { tell_leaderless(&session, &topics, &options, talk) };
     // Up to here nothing was read, so a signal ended the process at once.
     let mut reading = Reading {
         printer: Printer::new(&options),
@@ -109,7 +109,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     });
     let wants_all = options.exit || plan.has_end() || options.count.is_some();
     let ended = ended.or_else(|error| if error.is::<Stopped>() { reading.stopped(wants_all) } else { Err(error) });
-    let ended = session.wait(reading.end(ended, &options));
+    let ended = session.wait(reading.end(ended));
     match ended? {
         Ended::Failed => Err(Silent(FAILED).into()),
         Ended::Done => Ok(()),
@@ -411,7 +411,7 @@ impl Reading<'_> {
             return Err(error);
         }
         self.failed = true;
-        if let (ClientError::UnknownTopic { .. }, Some(later)) = (&error, &mut self.later) {
+        if let (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }, Some(later)) = (&error, &mut self.later) {
             later.gone(tp);
         }
         // What was read stands before what is said of it. A failure is met again by the next write.
@@ -433,24 +433,21 @@ impl Reading<'_> {
     }
 
     /// However it ended: what can still be written is, what was taken is committed, and the group is left.
-    async fn end(mut self, ended: anyhow::Result<Ended>, options: &Options) -> anyhow::Result<Ended> {
+    async fn end(mut self, ended: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
         let handed = self.hand_over(Until::Taken).or_else(|error| if error.is::<Stopped>() { Ok(()) } else { Err(error) });
         let flushed = handed.and(self.out.close().map_err(anyhow::Error::from));
         let committed = self.commit_last().await;
-        let closed = self.consumer.close().await;
+        // Who has failed at a commit has heard of the coordinator already.
+        if let (Err(error), Ok(_), Ok(())) = (self.consumer.close().await, &ended, &committed) {
+            self.talk.warn(format!("the group was not told that we leave, and waits for us until session.timeout.ms is over: {error}"));
+        }
         self.talk.explain(count_of(self.printer.printed, "record"));
         match ended.and_then(|ended| flushed.map(|()| ended)) {
             // A reader that went away is no failure, and hides none.
             Err(error) if exit::is_broken_pipe(&error) && self.failed => committed.and(Ok(Ended::Failed)),
             Err(error) if exit::is_broken_pipe(&error) => committed.and(Err(error)),
             Err(error) => Err(error),
-            Ok(ended) => {
-                committed?;
-                if options.group.is_some() {
-                    closed?;
-                }
-                Ok(ended)
-            }
+            Ok(ended) => committed.map(|()| ended),
         }
     }
 }
