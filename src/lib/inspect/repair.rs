@@ -9,7 +9,7 @@ use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::verify;
-use crate::log::allow_gaps;
+use crate::log::{EPOCH_FILE, allow_gaps};
 use crate::os::{replace_file, sync_folder};
 
 /// One thing that was done, or would be.
@@ -76,6 +76,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
                 indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
             }
+            None if file.ends_with(EPOCH_FILE) => indexes.push(file),
             Some(_) | None => (),
         }
     }

@@ -1,5 +1,6 @@
 //! Files held against each other: every batch whole, offsets ascending, indexes that lead to batches and leave nothing out.
 
+use std::fmt;
 use std::fs;
 use std::io;
 use std::ops::ControlFlow;
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
+use crate::log::EPOCH_FILE;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +20,13 @@ pub struct Problem {
     pub position: Option<u64>,
     /// What.
     pub what: String,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let at = self.position.map_or(String::new(), |position| format!("byte {position}: "));
+        write!(f, "{}: {at}{}", self.file.display(), self.what)
+    }
 }
 
 /// What there is in a partition.
@@ -59,7 +68,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
             verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
         }
     }
-    verify_epochs(&partition.folder.join("leader-epoch-checkpoint"), &mut verified)?;
+    verify_epochs(&partition.folder.join(EPOCH_FILE), &mut verified)?;
     Ok(verified)
 }
 

@@ -32,7 +32,8 @@ pub struct Appended {
 
 /// The part of the header that the leader writes: base offset, length, leader epoch.
 const STAMP_LEN: usize = 16;
-pub(super) const EPOCH_FILE: &str = "leader-epoch-checkpoint";
+/// The file in a partition's folder that says which leader epoch began at which offset.
+pub const EPOCH_FILE: &str = "leader-epoch-checkpoint";
 /// Smaller batches are written at once: copying them into the mapped window costs less than remembering them.
 const GATHERED_BATCH_BYTES_MIN: usize = 4 << 10;
 /// So much is gathered at most: what it is copied from and to should still be in the processor's cache.

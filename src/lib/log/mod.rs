@@ -33,7 +33,7 @@ use crate::os::Appender;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records;
 
-pub use append::Appended;
+pub use append::{Appended, EPOCH_FILE};
 pub use clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 pub use compact::{CompactJob, Compacted};
 pub use error::{AppendError, LogError, ReadError};

@@ -210,9 +210,8 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
         };
         for problem in &verified.problems {
-            let at = problem.position.map_or(String::new(), |position| format!("byte {position}: "));
             if !talk.json {
-                talk.warn(format!("{}: {at}{}", problem.file.display(), problem.what));
+                talk.warn(problem.to_string());
             }
         }
         problems_count += verified.problems.len();
@@ -271,10 +270,8 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for partition in &partitions {
         planned.extend(inspect::repair(partition, true).with_context(|| partition.folder.display().to_string())?);
     }
-    if planned.is_empty() {
-        talk.note("there is nothing to repair");
-    }
-    let done = match dry || planned.is_empty() {
+    let is_needless = planned.is_empty();
+    let done = match dry || is_needless {
         true => planned,
         false => {
             if !matches.get_flag("yes") && !talk.json {
@@ -298,5 +295,28 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let file = repair.file.display().to_string();
         report.add(vec![file.clone(), repair.what.clone()], json!({ "file": file, "what": repair.what, "done": !dry }));
     }
-    report.finish()
+    report.finish()?;
+    if !dry || is_needless {
+        check_mended(&partitions, talk)?;
+    }
+    if is_needless {
+        talk.note("there is nothing to repair");
+    }
+    Ok(())
+}
+
+/// Not all that is wrong is damage: a batch under a checksum that fits is as somebody wrote it, and others may be able to read it.
+fn check_mended(partitions: &[inspect::Partition], talk: Talk) -> anyhow::Result<()> {
+    let mut left = Vec::new();
+    for partition in partitions {
+        left.extend(inspect::verify(partition).with_context(|| partition.folder.display().to_string())?.problems);
+    }
+    if left.is_empty() {
+        return Ok(());
+    }
+    left.iter().for_each(|problem| talk.warn(problem.to_string()));
+    let failure = Failure::failed("damaged", format!("{} that a repair does not mend", count_of(left.len() as u64, "problem")));
+    Err(failure
+        .hint("a batch whose checksum is right stays; klog log dump shows its offsets, klog topic trim deletes all up to them")
+        .into())
 }
