@@ -149,6 +149,8 @@ fn failover_is_measured_and_nothing_is_lost() {
     // A kill is felt: the writes of two milliseconds apart stood still for longer.
     assert!(2 < measured["paused_ms_max"].as_u64().unwrap(), "{measured}");
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "the cluster went away");
+    let large = place.command(&["bench", "failover", "--size", "2000000", "--rate", "5"]).env("TMPDIR", &temporary).output().unwrap();
+    assert!(String::from_utf8_lossy(&large.stderr).contains("no record is taken"), "{large:?}");
     let refused = place.command(&["bench", "failover", "-b", "h:1"]).output().unwrap();
     assert_eq!(refused.status.code(), Some(2), "{refused:?}");
 }

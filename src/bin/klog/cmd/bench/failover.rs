@@ -217,7 +217,13 @@ impl Place {
     /// Waits until writes have been acknowledged for a while.
     fn flow(&mut self, written: &Mutex<Written>) -> anyhow::Result<()> {
         let since = Instant::now();
-        self.wait_for("acknowledged writes", |_| Ok(lock(written).times.last().is_some_and(|last| FLOW <= last.duration_since(since))))
+        self.wait_for("acknowledged writes", |_| {
+            let written = lock(written);
+            match (written.times.last(), &written.reason) {
+                (None, Some(reason)) => Err(Failure::failed("failed", format!("no record is taken: {reason}")).into()),
+                (last, _) => Ok(last.is_some_and(|last| FLOW <= last.duration_since(since))),
+            }
+        })
     }
 
     fn wait_for(&mut self, what: &str, mut holds: impl FnMut(&Place) -> anyhow::Result<bool>) -> anyhow::Result<()> {
