@@ -148,6 +148,15 @@ fn what_is_to_be_changed_is_not_asked_of_a_node_that_is_cut_off() {
 }
 
 #[test]
+fn one_node_that_is_cut_off_is_not_too_many_for_a_restart() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.cluster("isolate 1").good();
+    let restarted = place.cluster("restart").good();
+    assert!(restarted.stderr.contains("some nodes are cut off"), "{restarted:?}");
+}
+
+#[test]
 fn nothing_is_promised_without_a_controller() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();

@@ -458,7 +458,7 @@ fn leaders_are_spread_again_when_all_nodes_have_started_anew() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();
     place.klog(&["topic", "create", "-q", "t", "-p", "12", "-r", "3"]).good();
-    for verbs in [&["stop 1", "stop 2", "down", "up -d"][..], &["restart --rolling"]] {
+    for verbs in [&["stop 1", "stop 2", "down", "up -d"][..], &["restart --rolling"], &["stop 1", "stop 2", "stop 3", "start 1 2 3"]] {
         verbs.iter().for_each(|verb| drop(place.cluster(verb).good()));
         until("each leads its four", LONG / 4, || {
             place.status()["nodes"].as_array().unwrap().iter().all(|node| node["leader_of"] == 4).then_some(())

@@ -89,9 +89,9 @@ pub struct Died {
 pub enum Readiness {
     /// Each acknowledged a record.
     TakesRecords,
-    /// They run and reach a majority of the voters, but not all nodes: nobody waited for records, which would need all of them.
+    /// They run, and some reach a majority of the voters, but not all nodes: nobody waited for records, which would need all of them.
     Hindered,
-    /// They run, but too few voters reach each other, or clients do not reach them: nobody waited for records.
+    /// They run, but none reaches a majority of the voters and is reached by clients: nobody waited for records.
     NotAwaited,
 }
 
@@ -205,7 +205,7 @@ impl Cluster {
         // A node has forgotten what was wrong with its network. One that takes that has also come as far as it can without the others.
         let told: Vec<BrokerId> = ids.iter().copied().filter(|id| !takes_records || self.is_faulty(*id)).collect();
         start::unless_dead(&started, self.tell_started(&told)).await?;
-        let is_hindered = ids.iter().all(|id| self.state.reaches_majority(*id) && !hidden(id));
+        let is_hindered = ids.iter().any(|id| self.state.reaches_majority(*id) && !hidden(id));
         let otherwise = if is_hindered { Readiness::Hindered } else { Readiness::NotAwaited };
         match takes_records {
             true => start::ready(&self.home, &started, topics).await.map(|()| Readiness::TakesRecords),

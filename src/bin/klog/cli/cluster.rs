@@ -155,7 +155,7 @@ const STOP: Verb = Verb {
 const START: Verb = Verb {
     name: "start",
     about: "Start nodes that do not run, on the ports that they had",
-    more: "Returns once they take records.",
+    more: "Returns once they take records. Where all were down, preferred replicas lead again, as after a restart.",
     examples: &[("klog cluster start 2", "node 2 comes back and catches up")],
     flags: &[NODES.required(), NAME],
     verbs: &[],

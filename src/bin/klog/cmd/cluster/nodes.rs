@@ -153,7 +153,11 @@ pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if idle.is_empty() {
             return Ok(());
         }
-        tell(cluster.start(&idle, &program).await?, talk);
+        let readiness = cluster.start(&idle, &program).await?;
+        tell(readiness, talk);
+        if readiness == Readiness::TakesRecords && idle.len() == cluster.state().nodes.len() {
+            spread_leaders(cluster.state()).await;
+        }
         idle.iter().for_each(|id| add(&mut report, *id, "running"));
         Ok(())
     }));
