@@ -376,3 +376,12 @@ fn a_rack_that_is_too_long_for_an_old_version_is_cut() {
     let answer = Raw::connect(node.address()).unwrap().call(1, &klog::wire::api::k03_metadata::MetadataRequest::default());
     assert_eq!(answer.brokers[0].rack.as_ref().map(String::len), Some(32_766));
 }
+
+/// Each heap keeps what was freed at its end, and sets 64 MiB of addresses aside: by those they are counted.
+#[test]
+fn the_threads_of_many_cores_share_a_few_heaps() {
+    let data = tempfile::tempdir().unwrap();
+    let node = Node::open_with(data.path(), &[], ("TOKIO_WORKER_THREADS", "16"));
+    fill(&node, "t", 1);
+    assert!(node.status_kib("VmSize:") < 448 << 10, "{} KiB", node.status_kib("VmSize:"));
+}

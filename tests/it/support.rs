@@ -165,7 +165,8 @@ impl Node {
         self.status_kib("VmHWM:").saturating_sub(before)
     }
 
-    fn status_kib(&self, name: &str) -> u64 {
+    /// A line of `/proc/PID/status`.
+    pub fn status_kib(&self, name: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.split_whitespace().next().unwrap().parse().unwrap()

@@ -51,4 +51,5 @@ pub use partitions::{Partitions, PartitionsError, Table, Topic};
 pub use quorum::{ControlError, Members, QuorumHandle, Role};
 pub use replication::{IsrProposal, IsrProposals};
 pub use server::{Advertised, ClusterConfig, Server, ServerConfig, StartError};
+pub use threads::prepare_workers;
 pub use txn::{InTxn, TxnCoordinators};

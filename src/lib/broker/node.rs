@@ -116,7 +116,7 @@ impl Node {
             folder,
             disk: Disk::default(),
             flushes: Flushes::default(),
-            costly: Threads::one_per_core(),
+            costly: Threads::within(crate::os::memory_limit()),
             look_ups: Threads::new(limits::LOOK_UPS_AT_ONCE_MAX),
             password_checks: Threads::one_per_core(),
             metadata,

@@ -464,7 +464,7 @@ impl Partitions {
         if let Err(error) = self.notes.make_way(missing.iter().map(|(topic, ..)| &topic.name), old) {
             return (Opened::new(), Err(error.into()));
         }
-        let workers = std::thread::available_parallelism().map_or(1, usize::from).min(missing.len());
+        let workers = super::threads::cores_count().min(missing.len());
         let (next, opened) = (AtomicUsize::new(0), Mutex::new(Opened::new()));
         let work = || -> Result<(), PartitionsError> {
             let mut outcome = Ok(());

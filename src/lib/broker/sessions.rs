@@ -5,6 +5,7 @@
 //! it: a fetch costs what has changed, however many partitions its session has.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
@@ -52,7 +53,7 @@ pub struct Round {
     pub watches: Vec<Arc<Watch>>,
     /// Whether idle partitions were left out.
     pub has_idle: bool,
-    /// When a request last left none out.
+    /// Since when all of them have been read.
     pub read_all: Tick,
 }
 
@@ -106,6 +107,8 @@ const IDLE_MS: u64 = 120_000;
 /// After so many milliseconds a request reads idle partitions too. That is how their leader hears that a replica is still there, and a client of
 /// what wakes nobody: rights that are gone, records that were too old.
 const READ_ALL_MS: u64 = 250;
+/// Where requests come oftener, each reads its share of them once that is so many: thousands at once would hold up the records that it is for.
+const SLICE_MIN: usize = 128;
 
 /// The sessions of one node.
 #[derive(Debug)]
@@ -127,8 +130,11 @@ struct Session {
     partitions: BTreeMap<u64, Remembered>,
     /// The others. The number of a watch is its partition's place.
     idle: BTreeMap<u64, (Remembered, Arc<Watch>)>,
-    /// When a request last read all of them.
+    /// Since when all of them have been read.
     read_all: Tick,
+    /// When a request last read some of them because it was time, and the places that are left of that sweep.
+    swept: Tick,
+    unswept: Range<u64>,
     waiter: Arc<Waiter>,
 }
 
@@ -304,6 +310,8 @@ impl FetchSessions {
             partitions: BTreeMap::new(),
             idle: BTreeMap::new(),
             read_all: now,
+            swept: now,
+            unswept: 0..0,
             waiter: Arc::default(),
         };
         for (topic, partition) in asked {
@@ -362,10 +370,7 @@ impl Session {
         // Operators keep a replica's wait well below the lag that it may have, however short that is.
         let read_all_ms = if self.by_replica { READ_ALL_MS.min(u64::try_from(wait_ms / 2).unwrap_or(0)) } else { READ_ALL_MS };
         let mut places = self.waiter.take_changed();
-        if self.idle.is_empty() || read_all_ms <= now.ms_since(self.read_all) {
-            self.read_all = now;
-            places.extend(self.idle.keys());
-        }
+        places.extend(self.sweep(now, read_all_ms));
         for place in places {
             self.take_up(place);
         }
@@ -380,6 +385,29 @@ impl Session {
         };
         let wanted = self.partitions.values().map(Remembered::wanted).collect();
         FetchContext { kind: FetchKind::Incremental { id }, wanted, round: Some(round) }
+    }
+
+    /// The places of the idle partitions whose turn it is, so that each is read once in `every_ms`.
+    fn sweep(&mut self, now: Tick, every_ms: u64) -> Vec<u64> {
+        let passed_ms = now.ms_since(self.swept);
+        if self.idle.is_empty() || every_ms <= passed_ms {
+            (self.swept, self.read_all) = (now, now);
+            return self.idle.keys().copied().collect();
+        }
+        let count = usize::try_from((self.places.len() as u64 * passed_ms).div_ceil(every_ms)).unwrap_or(usize::MAX);
+        if count < SLICE_MIN {
+            return Vec::new();
+        }
+        let mut places: Vec<u64> = self.idle.range(self.unswept.clone()).map(|(place, _)| *place).take(count).collect();
+        if places.len() < count {
+            // A sweep ends where the order did at its start: partitions with records get new places, and it would never come behind them.
+            self.unswept = 0..self.next_place;
+            places.extend(self.idle.keys().take(count - places.len()));
+        }
+        self.unswept.start = places.last().map_or(0, |last| last + 1);
+        self.read_all = self.read_all.plus_ms(now.ms_since(self.read_all).saturating_sub(every_ms));
+        self.swept = now;
+        places
     }
 
     /// Has requests read the partition at that place again, if it was idle.
@@ -529,15 +557,19 @@ mod tests {
         sessions: FetchSessions,
         id: i32,
         epoch: i32,
-        partitions: [Watches; 3],
+        partitions: Vec<Watches>,
     }
 
     impl Drained {
         fn new() -> Drained {
-            let mut sessions = FetchSessions::new(10, 1);
-            let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[0; 3], &[]).expect("starts");
-            let mut drained = Drained { sessions, id, epoch: 0, partitions: Default::default() };
-            assert_eq!(drained.read(T0, &[]), [0, 1, 2]);
+            Drained::of(3)
+        }
+
+        fn of(count: i32) -> Drained {
+            let (mut sessions, all) = (FetchSessions::new(10, 1), Vec::from_iter((0..count).map(|partition| (partition, 0))));
+            let (id, _) = fetch(&mut sessions, request(0, 0, &all), &vec![0; all.len()], &[]).expect("starts");
+            let mut drained = Drained { sessions, id, epoch: 0, partitions: all.iter().map(|_| Watches::default()).collect() };
+            assert_eq!(drained.read(T0, &[]), Vec::from_iter(0..count));
             drained
         }
 
@@ -554,7 +586,7 @@ mod tests {
         /// The partitions that one request reads.
         fn read(&mut self, now: Tick, named: &[(i32, i64)]) -> Vec<i32> {
             let (round, wanted) = self.open(now, named);
-            self.sessions.set_aside(round, [true; 3]);
+            self.sessions.set_aside(round, std::iter::repeat(true));
             wanted.iter().map(|(_, asked)| asked.partition).collect()
         }
     }
@@ -568,6 +600,19 @@ mod tests {
         assert!(session.read(T0.plus_ms(READ_ALL_MS - 1), &[]).is_empty());
         assert_eq!(session.read(T0.plus_ms(READ_ALL_MS), &[]), [0, 1, 2]);
         assert!(session.read(T0.plus_ms(READ_ALL_MS), &[]).is_empty());
+    }
+
+    #[test]
+    fn thousands_of_idle_partitions_are_read_in_slices_and_as_often() {
+        for step_ms in [1, 7, 100, READ_ALL_MS - 1] {
+            let (mut session, mut last_ms) = (Drained::of(2_000), vec![0; 2_000]);
+            for now_ms in (1..).map(|step| step * step_ms).take_while(|ms| *ms < 4 * READ_ALL_MS) {
+                let read = session.read(T0.plus_ms(now_ms), &[]);
+                assert!(read.len() <= SLICE_MIN + 8 * step_ms as usize, "{} at once, every {step_ms} ms", read.len());
+                read.into_iter().for_each(|partition| last_ms[partition as usize] = now_ms);
+                assert!(last_ms.iter().all(|last_ms| now_ms - last_ms <= READ_ALL_MS + 20), "at {now_ms}, every {step_ms} ms");
+            }
+        }
     }
 
     #[test]

@@ -14,6 +14,10 @@ const WORTH_BYTES: u64 = 1 << 20;
 /// One look in so many gives back although the process has not grown: what is freed does not show in its size.
 const LOOKS_MAX: u32 = 6;
 
+/// How many heaps the threads of a node share.
+#[cfg(target_env = "gnu")]
+const HEAPS_MAX: i32 = 4;
+
 /// Private memory, as it was after the last look that gave some back.
 #[derive(Debug, Default)]
 pub struct PrivateMemory {
@@ -67,6 +71,16 @@ fn private_bytes() -> io::Result<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
     let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|kib| kib.parse::<u64>().ok());
     Ok(kib.unwrap_or(0) << 10)
+}
+
+/// Has the threads that start from now on share a few heaps, unless the environment says how many. The C library makes up to eight for each core,
+/// and each keeps megabytes at its end that cannot be given back: with sixteen cores five times what a node needs after a load.
+pub fn share_heaps() {
+    #[cfg(target_env = "gnu")]
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none() && !std::env::var("GLIBC_TUNABLES").is_ok_and(|set| set.contains("arena_max")) {
+        // SAFETY: it takes no pointer, and sets one number under the lock of the first heap. Where it refuses, all stays as it was.
+        let _ = unsafe { nix::libc::mallopt(nix::libc::M_ARENA_MAX, HEAPS_MAX) };
+    }
 }
 
 #[cfg(target_env = "gnu")]

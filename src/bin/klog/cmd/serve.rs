@@ -6,7 +6,6 @@ mod settings_file;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -27,7 +26,7 @@ use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
 
-/// Beside one for each core: two of the quorum, one that wakes, and one for the disk.
+/// Beside the workers: two of the quorum, one that wakes, and one for the disk.
 const OWN_THREADS_MIN: usize = 4;
 
 /// Runs the node.
@@ -39,11 +38,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     allow_descriptors();
     // A file that reaches `ulimit -f` is then refused like one on a full disk.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("taking SIGXFSZ over")?;
+    let workers_count = klog::broker::prepare_workers();
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
-    // As tokio would choose.
-    let asked = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
-    let workers_count = asked.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get);
     crate::threads::check(workers_count + OWN_THREADS_MIN)?;
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("starting the runtime")?;
     let outcome = runtime.block_on(serve(config, talk));
