@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -16,7 +16,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use crate::cli_records::ok;
 use crate::raw::Raw;
-use crate::support::{LONG, Node, ending_signals, until};
+use crate::support::{LONG, Node, ending_signals, until, with_own_mounts};
 
 fn config(node: &Node) -> ClientConfig {
     let mut config = ClientConfig::new();
@@ -384,4 +384,27 @@ fn the_threads_of_many_cores_share_a_few_heaps() {
     let node = Node::open_with(data.path(), &[], ("TOKIO_WORKER_THREADS", "16"));
     fill(&node, "t", 1);
     assert!(node.status_kib("VmSize:") < 448 << 10, "{} KiB", node.status_kib("VmSize:"));
+    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    assert!(!status.contains("THP_enabled:\t1"), "huge pages would fill them again");
+}
+
+#[test]
+fn hundreds_who_come_at_once_may_wait() {
+    let allowed: usize = fs::read_to_string("/proc/sys/net/core/somaxconn").map_or(128, |text| text.trim().parse().unwrap());
+    let node = Node::start();
+    node.pause();
+    for waiting in 0..allowed.min(500) {
+        // It keeps its place when it has gone.
+        TcpStream::connect_timeout(&node.address().parse().unwrap(), LONG / 4).unwrap_or_else(|error| panic!("behind {waiting}: {error}"));
+    }
+}
+
+#[test]
+fn a_name_is_listened_on_by_ipv4_whichever_it_has_first() {
+    let (folder, Some(mut command)) = (tempfile::tempdir().unwrap(), with_own_mounts()) else { return };
+    let hosts = folder.path().join("hosts");
+    fs::write(&hosts, "::1 both\n127.0.0.1 both\n").unwrap();
+    command.args(["sh", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\""]).arg(hosts).arg(env!("CARGO_BIN_EXE_klog"));
+    let node = Node::open_through(command, &folder.path().join("data"), &["--listen", "both:0"]);
+    assert!(node.address().starts_with("127.0.0.1:"), "{}", node.address());
 }

@@ -87,7 +87,8 @@ impl Node {
         until(words, LONG / 4, || self.stderr().contains(words).then_some(()));
     }
 
-    fn open_through(mut command: Command, data: &Path, arguments: &[&str]) -> Node {
+    /// A node that a command starts, which ends in the binary's path.
+    pub fn open_through(mut command: Command, data: &Path, arguments: &[&str]) -> Node {
         let notes = data.with_extension("stderr");
         if let Some(parent) = data.parent() {
             fs::create_dir_all(parent).unwrap();
@@ -97,8 +98,11 @@ impl Node {
             fs::write(&notes, "").unwrap();
             return Node { child, address, data: data.to_owned(), notes, ready_line: String::new(), _folder: None };
         }
+        let listen: &[&str] = if arguments.contains(&"--listen") { &[] } else { &["--listen", "127.0.0.1:0"] };
         let mut child = command
-            .args(["serve", "--listen", "127.0.0.1:0", "--data"])
+            .arg("serve")
+            .args(listen)
+            .arg("--data")
             .arg(data)
             .args(arguments)
             .stdin(Stdio::null())

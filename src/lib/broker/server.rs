@@ -8,7 +8,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
+use nix::sys::socket::{Backlog, listen};
+use tokio::net::{TcpListener, lookup_host};
 use tokio::task::JoinSet;
 
 use crate::client::peer::Secret;
@@ -371,7 +372,7 @@ fn host_name() -> String {
 async fn bind(at: &str, own: &mut Vec<RawFd>) -> Result<(TcpListener, SocketAddr), StartError> {
     let refused = |error| StartError::Listen { address: at.to_owned(), error };
     let listener = match at.strip_prefix("fd:") {
-        None => TcpListener::bind(at).await,
+        None => bind_named(at).await,
         Some(number) => {
             let number = number.parse().ok().filter(|number| !own.contains(number));
             let number =
@@ -380,6 +381,8 @@ async fn bind(at: &str, own: &mut Vec<RawFd>) -> Result<(TcpListener, SocketAddr
         }
     };
     let listener = listener.map_err(refused)?;
+    // Rust's listeners have room for 128 who wait; whoever comes beyond that tries again after a second. The system cuts this to `somaxconn`.
+    listen(&listener, Backlog::MAXALLOWABLE).map_err(|error| refused(error.into()))?;
     own.push(listener.as_raw_fd());
     let address = listener.local_addr().map_err(refused)?;
     // Within a machine nothing is congested; on a network the operator's choice holds. A refusal costs speed alone.
@@ -387,6 +390,13 @@ async fn bind(at: &str, own: &mut Vec<RawFd>) -> Result<(TcpListener, SocketAddr
         let _ = accept_unpaced(&listener);
     }
     Ok((listener, address))
+}
+
+/// Of the addresses that a name has one of IPv4 is taken, as by Kafka: where `localhost` is `::1` first, clients of 127.0.0.1 would find nobody.
+async fn bind_named(at: &str) -> io::Result<TcpListener> {
+    let mut addresses: Vec<SocketAddr> = lookup_host(at).await?.collect();
+    addresses.sort_by_key(SocketAddr::is_ipv6);
+    TcpListener::bind(&addresses[..]).await
 }
 
 #[cfg(test)]

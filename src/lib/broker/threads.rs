@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use crate::os::share_heaps;
+use crate::os::keep_heaps_small;
 
 /// So many cores are used at most. On a large host there are hundreds, more than a container on it may have threads.
 const CORES_MAX: usize = 16;
@@ -18,7 +18,7 @@ const COSTLY_BYTES: u64 = 256 << 20;
 /// Readies a process that has no threads yet to be a node, and gives how many workers its runtime is to have: as `TOKIO_WORKER_THREADS` says, or
 /// one for each core, from 2 to 16.
 pub fn prepare_workers() -> usize {
-    share_heaps();
+    keep_heaps_small();
     let asked = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
     asked.map_or_else(|| cores_count().max(WORKERS_MIN), NonZeroUsize::get)
 }

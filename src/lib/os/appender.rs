@@ -133,7 +133,7 @@ impl Window {
             fill(file, whole, end)?;
         }
         let len = usize::try_from(end - start).map_err(io::Error::other)?;
-        // SAFETY: `start` is a whole number of pages and the range was allocated above, so every byte of the map is in the file. It stays
+        // SAFETY: the range was allocated above, so every byte of the map is in the file, however large pages are. It stays
         // there: the file is only shortened by `Appender::cut_tail_by`, which drops its windows before, the one that a job has made
         // included, and waits for a job that is at work. Nobody has a Rust reference into these bytes but this map; readers go through
         // `pread` and `sendfile` and stay below `end`, where nothing is written any more.

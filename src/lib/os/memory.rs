@@ -73,12 +73,14 @@ fn private_bytes() -> io::Result<u64> {
     Ok(kib.unwrap_or(0) << 10)
 }
 
-/// Has the threads that start from now on share a few heaps, unless the environment says how many. The C library makes up to eight for each core,
-/// and each keeps megabytes at its end that cannot be given back: with sixteen cores five times what a node needs after a load.
-pub fn share_heaps() {
+/// Keeps the heaps small on any host. Threads that start from now on share a few, unless the environment says how many: the C library makes up to
+/// eight for each core, and each keeps megabytes at its end that cannot be given back. And they get no huge pages, with which the system fills
+/// again what was given back. What is refused costs memory alone.
+pub fn keep_heaps_small() {
+    let _ = nix::sys::prctl::set_thp_disable(true);
     #[cfg(target_env = "gnu")]
     if std::env::var_os("MALLOC_ARENA_MAX").is_none() && !std::env::var("GLIBC_TUNABLES").is_ok_and(|set| set.contains("arena_max")) {
-        // SAFETY: it takes no pointer, and sets one number under the lock of the first heap. Where it refuses, all stays as it was.
+        // SAFETY: it takes no pointer, and sets one number under the lock of the first heap.
         let _ = unsafe { nix::libc::mallopt(nix::libc::M_ARENA_MAX, HEAPS_MAX) };
     }
 }

@@ -23,7 +23,7 @@ pub use durable::{
 pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
-pub use memory::{PrivateMemory, memory_limit, share_heaps};
+pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 #[cfg(test)]
 pub use socket::packets_sent;
 pub use socket::unsent_bytes;

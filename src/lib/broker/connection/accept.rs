@@ -148,7 +148,7 @@ async fn listen_again(listener: TcpListener) -> io::Result<TcpListener> {
         // A port that the system had chosen was given back, and any other is still bound.
         bind(socket.as_raw_fd(), &SockaddrStorage::from(address))
             .or_else(|error| if error == Errno::EINVAL { Ok(()) } else { Err(error) })?;
-        listen(&socket, Backlog::MAXCONN)
+        listen(&socket, Backlog::MAXALLOWABLE)
     };
     while again().is_err() {
         tokio::time::sleep(ACCEPT_REST).await;
