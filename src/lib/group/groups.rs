@@ -122,9 +122,12 @@ impl Groups {
                 out.push(Effect::Reply(ticket, Reply::Heartbeat(answer)));
             }
             Event::Leave(ticket, group, leaving) => {
+                let before = self.appends.newest();
                 let answer = self.leave(now, &group, leaving, out);
                 self.drop_if_vacant(&group);
-                out.push(Effect::Reply(ticket, Reply::Leave(answer)));
+                // Until what it wrote is committed, the next coordinator would have the members again.
+                let written = self.appends.newest().filter(|newest| before != Some(*newest));
+                self.split(now, out).1.reply_after(written, ticket, Reply::Leave(answer));
             }
             Event::Beat(ticket, beat) => self.beat(now, ticket, *beat, out),
             Event::Cluster(cluster) => {
