@@ -220,6 +220,21 @@ fn what_is_committed_during_the_question_is_not_called_aborted() {
 }
 
 #[test]
+fn what_is_committed_while_another_is_aborted_is_not_called_aborted() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "open"], b"");
+    let ((first, first_stdin), (second, stdin)) = (writer(&watched.node, "open", "a"), writer(&watched.node, "open", "b"));
+    watched.before(ApiKey::InitProducerId, move |_, _| {
+        drop(stdin);
+        assert_eq!(ended(second).0, Some(0));
+    });
+    let said = ok(&watched.node, &["txn", "abort", "a", "b", "-y", "--no-headers"], b"");
+    assert_eq!(String::from_utf8_lossy(&said), "a\taborted\nb\tnothing was open\n");
+    drop(first_stdin);
+    ended(first);
+}
+
+#[test]
 fn what_ends_while_coordinators_are_asked_does_not_hang() {
     let watched = Watched::start();
     ok(&watched.node, &["topic", "create", "open"], b"");

@@ -38,7 +38,7 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
     for (id, info) in session.wait(admin.describe_transactions(ids))? {
         match info {
             Ok(info) if info.is_open() => open.push(info),
-            Ok(_) => report.add(vec![id.clone(), "nothing was open".into()], json!({ "transactional_id": id, "aborted": false })),
+            Ok(_) => add(&mut report, &id, false),
             Err(error) => report.fail(json!({ "transactional_id": id }), error),
         }
     }
@@ -50,10 +50,8 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
         let (names, is_sure) = (open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", "), matches.get_flag("yes"));
         session.confirm(talk, &format!("Abort what {names} wrote, and fence the producers?"), is_sure)?;
         for info @ TransactionInfo { id, .. } in &open {
-            // An answer takes its time, and who commits meanwhile is fenced without a word about that.
-            let checked = if is_sure { Ok(()) } else { check_open(&session, info) };
-            match checked.and_then(|()| Ok(session.wait(admin.fence_producer(id))?)) {
-                Ok(()) => report.add(vec![id.clone(), "aborted".into()], json!({ "transactional_id": id, "aborted": true })),
+            match abort(&session, info, is_sure) {
+                Ok(aborted) => add(&mut report, id, aborted),
                 Err(error) => report.fail(json!({ "transactional_id": id }), error),
             }
         }
@@ -61,15 +59,26 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
     report.finish()
 }
 
-/// Fails unless this very transaction is open still.
-fn check_open(session: &Session, was: &TransactionInfo) -> anyhow::Result<()> {
-    for (id, now) in session.wait(session.client.admin().describe_transactions(std::slice::from_ref(&was.id)))? {
+fn add(report: &mut Report, id: &str, aborted: bool) {
+    let result = if aborted { "aborted" } else { "nothing was open" };
+    report.add(vec![id.to_owned(), result.to_owned()], json!({ "transactional_id": id, "aborted": aborted }));
+}
+
+/// Gives whether one was open. Unless `any` will do, it fails where that is not the very one that `was`.
+fn abort(session: &Session, was: &TransactionInfo, any: bool) -> anyhow::Result<bool> {
+    let admin = session.client.admin();
+    // An answer takes its time, so do the ids before this one, and who commits meanwhile is fenced without a word about that.
+    for (id, now) in session.wait(admin.describe_transactions(std::slice::from_ref(&was.id)))? {
         let now = now?;
-        if !now.is_open() || (now.producer, now.started) != (was.producer, was.started) {
+        if !any && (!now.is_open() || (now.producer, now.started) != (was.producer, was.started)) {
             return Err(ended_meanwhile(&format!("the transaction of '{id}'")).hint("with -y whichever is open is aborted").into());
         }
+        if !now.is_open() {
+            return Ok(false);
+        }
     }
-    Ok(())
+    session.wait(admin.fence_producer(&was.id))?;
+    Ok(true)
 }
 
 fn ended_meanwhile(which: &str) -> Failure {
