@@ -170,6 +170,14 @@ fn a_copy_whose_target_is_made_again_fails() {
 }
 
 #[test]
+fn a_copy_that_fails_says_what_it_leaves() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], "x".repeat(500).as_bytes());
+    let output = klog(&node, &["topic", "copy", "t", "c", "-c", "max.message.bytes=100"], b"");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("c stays, with at least 0"), "{output:?}");
+}
+
+#[test]
 fn who_reads_to_an_end_gives_up_a_group_that_cannot_be_joined() {
     for (api, protocol) in [(ApiKey::JoinGroup, "classic"), (ApiKey::ConsumerGroupHeartbeat, "consumer")] {
         let watched = Watched::start();

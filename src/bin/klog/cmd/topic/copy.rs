@@ -135,8 +135,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let pumped = match pumped.and_then(|pumped| relay.settle().map(|_| pumped)) {
         Ok(pumped) => pumped,
         Err(error) => {
+            let stored = count_of(relay.stored(), "record");
             relay.abandon();
-            let Some(ClientError::Remade { .. }) = error.downcast_ref() else { return Err(error) };
+            let Some(ClientError::Remade { .. }) = error.downcast_ref() else {
+                talk.warn(match txn {
+                    Some(_) => format!("{to} keeps what was committed: the same command ends a transaction that is left open, and goes on"),
+                    None => format!("{to} stays, with at least {stored} of this run: --append would add them again"),
+                });
+                return Err(error);
+            };
             let hint = format!("the new one is copied after klog topic delete {to}; {APPEND}");
             return Err(crate::exit::explain(&error).hint(hint).into());
         }
