@@ -197,7 +197,8 @@ const PARTITION: Verb = Verb {
 const DELAY: Verb = Verb {
     name: "delay",
     about: "Let each message that a node sends to others wait",
-    more: "0 takes the delay away.",
+    more: "0 takes the delay away. From half of broker.session.timeout.ms on, which is 1000 in a local cluster, the node takes itself \
+           for cut off again and again.",
     examples: &[("klog cluster delay 2 50", "node 2 is 50 ms away")],
     flags: &[plain("node", "N", "The node").required(), plain("ms", "MS", "Milliseconds").required(), NAME],
     verbs: &[],
