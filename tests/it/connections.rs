@@ -149,6 +149,23 @@ fn padded_request(bytes_len: usize) -> Vec<u8> {
     request
 }
 
+/// Says nothing for longer than a connection keeps its buffers.
+fn falls_idle(client: &mut Raw) {
+    client.set_answer_max(Duration::from_millis(1500));
+    assert!(client.read_frame().is_err(), "nothing was asked");
+    client.set_answer_max(LONG);
+}
+
+#[test]
+fn a_connection_gives_its_buffers_back_each_time_it_is_idle() {
+    let node = Node::start();
+    let (mut client, before) = (Raw::connect(node.address()).unwrap(), node.private_kib());
+    falls_idle(&mut client);
+    client.send_bytes(&padded_request(LARGE_BYTES)).unwrap();
+    assert!(client.read_frame().unwrap().is_some());
+    until("the request's memory is given back", LONG / 4, || (node.private_kib() < before + (16 << 10)).then_some(()));
+}
+
 #[test]
 fn large_requests_wait_for_memory_and_small_ones_do_not() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
@@ -170,6 +187,7 @@ fn large_requests_wait_for_memory_and_small_ones_do_not() {
 fn who_falls_silent_amid_a_request_does_not_keep_its_memory_from_others() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
     let [mut silent, mut next] = [(); 2].map(|()| Raw::connect(node.address()).unwrap());
+    falls_idle(&mut silent);
     silent.send_bytes(&padded_request(LARGE_BYTES)[..LARGE_BYTES]).unwrap();
     next.send_bytes(&padded_request(300_000)).unwrap();
     next.set_answer_max(LONG / 2);

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
 
 /// Whether this program was started with a signal ignored, and so all that it starts: SIGHUP under `nohup`, SIGINT in the background of a script.
@@ -89,6 +90,9 @@ impl Node {
 
     /// A node that a command starts, which ends in the binary's path.
     pub fn open_through(mut command: Command, data: &Path, arguments: &[&str]) -> Node {
+        // With many cores so many tests run at once that the 1,024 descriptors of most shells are too few.
+        let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
         let notes = data.with_extension("stderr");
         if let Some(parent) = data.parent() {
             fs::create_dir_all(parent).unwrap();

@@ -574,6 +574,10 @@ impl Connection {
             Ok(0) => Err(End::Gone),
             Ok(n) => {
                 self.active = Instant::now();
+                // A silence that has taken the buffers has set the timer to when the connection is closed.
+                if self.active + RELEASE_AFTER < self.presence.timer().deadline() {
+                    self.presence.timer().reset(self.active + RELEASE_AFTER);
+                }
                 if !exact && room <= n {
                     self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
                 }
