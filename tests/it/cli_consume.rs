@@ -446,6 +446,16 @@ fn a_count_is_not_filled_with_what_is_younger_than_records_that_did_not_come_in_
 }
 
 #[test]
+fn an_empty_partition_holds_nothing_back_when_the_time_is_over() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "3", "-c", "max.message.bytes=6000000"], b"");
+    // So much that it is paused at its end.
+    ok(&node, &["produce", "t", "-p", "0", "-X", "max.request.size=6000000"], "x".repeat(5_000_000).as_bytes());
+    ok(&node, &["produce", "t", "-p", "1"], b"last\n");
+    check(&node, &["consume", "t", "--order", "time", "-o", "0:9", "-c", "2", "-f", "%p ", "--timeout", "3s"], "0 1 ");
+}
+
+#[test]
 fn a_segment_that_was_cut_short_is_told_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = Node::open(folder.path(), &["--set", "log.roll.ms=1"]);

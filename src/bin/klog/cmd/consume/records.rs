@@ -110,7 +110,7 @@ impl Reading<'_> {
         if merge.is_due() { self.emit(count, plan, false) } else { Ok(false) }
     }
 
-    /// Prints held records whose turn it is; `all`: without waiting for partitions that may have nothing more. Up to an end, all partitions are waited for. Gives whether the count is full.
+    /// Prints held records whose turn it is; `all`: as far as no partition is known to have more. Up to an end, all partitions are waited for. Gives whether the count is full.
     pub(super) fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
         let Some(mut merge) = self.merge.take() else { return Ok(false) };
         let full = self.emit_from(&mut merge, count, plan, all);
@@ -120,12 +120,12 @@ impl Reading<'_> {
 
     fn emit_from(&mut self, merge: &mut Merge, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
         let wait_max = if all { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL) };
-        // Silence says that a partition has nothing older only once all that it had was read.
-        let is_awaited = all || !plan.has_end();
-        let mut behind: BTreeSet<_> = plan.open().iter().filter(|tp| is_awaited && self.consumer.is_behind(tp)).collect();
-        if all {
-            behind.extend(plan.ends_seen().map(|(tp, _)| tp));
-        }
+        let has_more = |tp| self.consumer.position(tp).zip(self.consumer.end_heard(tp)).is_some_and(|(position, end)| position < end);
+        let behind: BTreeSet<_> = match all {
+            true => plan.open().iter().filter(|tp| has_more(tp)).chain(plan.ends_seen().map(|(tp, _)| tp)).collect(),
+            // Silence says that a partition has nothing older only once all that it had was read.
+            false => plan.open().iter().filter(|tp| !plan.has_end() && self.consumer.is_behind(tp)).collect(),
+        };
         let coming_count = if plan.has_end() { plan.open().len() } else { behind.len() };
         for (tp, item) in merge.round(Awaited { open: plan.open(), wait_max, behind }) {
             let index = self.out.index(tp);
