@@ -136,7 +136,7 @@ fn a_dump_goes_on_behind_a_batch_whose_records_cannot_be_read() {
     assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()), (Some(1), "1 3 "));
     assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("byte {batch_len}")), "{output:?}");
     // This one is mended.
-    fs::write(segment.with_file_name("leader-epoch-checkpoint"), "0\n1\nnonsense\n").unwrap();
+    fs::write(segment.with_file_name("leader-epoch-checkpoint"), b"0\n1\n\xff\n").unwrap();
     let repaired = log(&["repair", folder.path().to_str().unwrap(), "-y"]);
     assert_eq!(repaired.status.code(), Some(1), "{repaired:?}");
     assert!(String::from_utf8_lossy(&repaired.stderr).contains("1 problem that a repair does not mend"), "{repaired:?}");

@@ -207,8 +207,8 @@ fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], ver
 
 /// A line with the version, a line with the number of entries, then `EPOCH START` lines, both ascending.
 fn verify_epochs(path: &Path, verified: &mut Verified) -> io::Result<()> {
-    let text = match fs::read_to_string(path) {
-        Ok(text) => text,
+    let text = match fs::read(path) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };
