@@ -166,7 +166,7 @@ fn a_copy_whose_target_is_made_again_fails() {
         node(&["topic", "create", "c"]);
     });
     let (code, said) = through(&watched, "topic copy t c", b"");
-    assert!(code == Some(1) && said.contains("'c' was deleted meanwhile"), "{said}");
+    assert!(code == Some(1) && said.contains("'c' was deleted meanwhile") && !said.contains("c stays"), "{said}");
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn a_copy_that_fails_says_what_it_leaves() {
     let node = Node::start();
     ok(&node, &["produce", "t"], "x".repeat(500).as_bytes());
     let output = klog(&node, &["topic", "copy", "t", "c", "-c", "max.message.bytes=100"], b"");
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("c stays, with at least 0"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("c stays"), "{output:?}");
 }
 
 #[test]

@@ -135,13 +135,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let pumped = match pumped.and_then(|pumped| relay.settle().map(|_| pumped)) {
         Ok(pumped) => pumped,
         Err(error) => {
-            let stored = count_of(relay.stored(), "record");
+            let is_gone = error.downcast_ref::<Failure>().is_some_and(|failure| failure.code == target_lost(&to).code);
+            let left = (!is_gone).then(|| what_is_left(&to, txn, relay.stored()));
             relay.abandon();
             let Some(ClientError::Remade { .. }) = error.downcast_ref() else {
-                talk.warn(match txn {
-                    Some(_) => format!("{to} keeps what was committed: the same command ends a transaction that is left open, and goes on"),
-                    None => format!("{to} stays, with at least {stored} of this run: --append would add them again"),
-                });
+                left.into_iter().for_each(|left| talk.warn(left));
                 return Err(error);
             };
             let hint = format!("the new one is copied after klog topic delete {to}; {APPEND}");
@@ -158,6 +156,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if txn.is_some() { failure.hint("the same command goes on from there") } else { failure }
     });
     done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
+}
+
+/// What a run leaves in its target that has failed after so many records were acknowledged.
+fn what_is_left(to: &TopicName, txn: Option<&str>, stored_count: u64) -> String {
+    match (txn, stored_count) {
+        (Some(_), _) => format!("{to} keeps what was committed: the same command ends a transaction that is left open, and goes on"),
+        (None, 0) => format!("{to} stays, and may have records of this run: --append would add them again"),
+        (None, _) => format!("{to} stays, with at least {} of this run: --append would add them again", count_of(stored_count, "record")),
+    }
 }
 
 /// How far the runs with this transactional id came on their way to this target.
