@@ -1,6 +1,7 @@
 //! Batches that are quickly sent and slowly checked.
 
 use std::fs;
+use std::process::Command;
 
 use bytes::Bytes;
 use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData};
@@ -40,6 +41,20 @@ fn one_request_that_takes_long_keeps_nobody_waiting() {
     until("the node is at work", LONG, || has_records(0).then_some(()));
     assert_eq!(Raw::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default()).error_code, 0);
     assert!(!has_records(199), "the answer waited for all of it");
+}
+
+/// With so little memory one large batch is unpacked at a time.
+#[test]
+fn many_small_batches_do_not_each_wait_for_a_large_one() {
+    let (data, mut command) = (tempfile::tempdir().unwrap(), Command::new("sh"));
+    command.args(["-c", "ulimit -d 500000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klog")]);
+    let node = Node::open_through(command, data.path(), &[]);
+    ok(&node, &["topic", "create", "t", "-p", "200"], b"");
+    let ([mut slow, mut other], small) = ([(); 2].map(|()| Raw::connect(node.address()).unwrap()), packed(1, None, 200_000));
+    slow.send(9, &produce(1, &vec![&packed(90, None, 1 << 20); 200])).unwrap();
+    other.call(9, &produce(1, &vec![&small; 200]));
+    let is_large = |log: fs::Metadata| small.len() < usize::try_from(log.len()).unwrap();
+    assert!(!fs::metadata(data.path().join("t-100/00000000000000000000.log")).is_ok_and(is_large), "half of the large ones came first");
 }
 
 #[test]

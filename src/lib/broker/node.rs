@@ -44,6 +44,8 @@ pub struct Node {
     pub(super) flushes: Flushes,
     /// Where large batches are unpacked and patterns are tried.
     pub(super) costly: Threads,
+    /// Where the batches are checked that are left when their request has had its time.
+    pub(super) leftovers: Threads,
     /// Where offsets are looked up by time.
     pub(super) look_ups: Threads,
     /// Where passwords are compared: who has not logged in stands in no line with those who have.
@@ -117,6 +119,7 @@ impl Node {
             disk: Disk::default(),
             flushes: Flushes::default(),
             costly: Threads::within(crate::os::memory_limit()),
+            leftovers: Threads::one_per_core(),
             look_ups: Threads::new(limits::LOOK_UPS_AT_ONCE_MAX),
             password_checks: Threads::one_per_core(),
             metadata,

@@ -8,7 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use crate::access::AclOperation;
-use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
+use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate_within};
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
@@ -53,6 +53,8 @@ struct Costly {
     place: Place,
     on: Arc<Partition>,
     records: Bytes,
+    /// Whether it is known to be more work than is done in place.
+    is_large: bool,
 }
 
 /// The first batch that a transaction brings to a partition: its coordinator has to be asked.
@@ -155,7 +157,7 @@ impl Progress {
                 return answer;
             }
             Err(NotWritten::Refused(answer)) => return *answer,
-            Err(NotWritten::Costly(on, records)) => self.costly.push_back(Costly { place, on, records }),
+            Err(NotWritten::Costly { on, records, is_large }) => self.costly.push_back(Costly { place, on, records, is_large }),
             Err(NotWritten::Opens(on, batch)) => self.openings.push(Opening { place, on, batch: *batch }),
         }
         ResponsePartitionResponse::default()
@@ -228,17 +230,23 @@ fn by_topic(topics: Vec<crate::wire::api::k00_produce::RequestTopicData>, versio
 
 /// Has another thread check a batch, and gives what writes it and goes on.
 async fn check_costly(cx: Arc<Context>, terms: Terms, costly: Costly, mut progress: Progress) -> Resumed<ProduceResponse> {
-    let Costly { place, on, records } = costly;
-    let (own, checked, rules) = (Arc::clone(&cx), records.clone(), on.rules());
-    let check = move || {
-        let began = Instant::now();
-        let valid = validate(&checked, &rules_in(terms.version, &rules), own.node.clock().wall());
-        if own.node.quotas.in_force() {
-            own.node.quotas.note_time(&own, began.elapsed());
+    let Costly { place, on, records, is_large } = costly;
+    let check = |work_bytes_max| {
+        let (own, checked, rules) = (Arc::clone(&cx), records.clone(), on.rules());
+        move || {
+            let began = Instant::now();
+            let valid = validate_within(&checked, &rules_in(terms.version, &rules), own.node.clock().wall(), work_bytes_max);
+            if own.node.quotas.in_force() {
+                own.node.quotas.note_time(&own, began.elapsed());
+            }
+            valid.transpose()
         }
-        valid
     };
-    let valid = cx.node.costly.run(check).await;
+    // In one line each of a request's hundreds of small batches would wait for somebody's large one.
+    let mut valid = if is_large { None } else { cx.node.leftovers.run(check(IN_PLACE_BYTES_MAX)).await.flatten() };
+    if valid.is_none() {
+        valid = cx.node.costly.run(check(usize::MAX)).await.flatten();
+    }
     // That may have been done before it was waited for.
     tokio::task::yield_now().await;
     Box::new(move |turn| {
@@ -305,7 +313,7 @@ enum NotWritten {
     /// This is the answer.
     Refused(Box<ResponsePartitionResponse>),
     /// It is not checked yet.
-    Costly(Arc<Partition>, Bytes),
+    Costly { on: Arc<Partition>, records: Bytes, is_large: bool },
     /// It begins a transaction in this partition.
     Opens(Arc<Partition>, Box<ValidBatch>),
 }
@@ -358,13 +366,13 @@ fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<T
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
     let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
+    let costly = |is_large| NotWritten::Costly { on: Arc::clone(partition), records: records.clone(), is_large };
     if UNBROKEN_MS_MAX <= tick.ms_since(terms.began) {
-        return Err(NotWritten::Costly(Arc::clone(partition), records.clone()));
+        return Err(costly(false));
     }
     let work_bytes_max = if tick.ms_since(terms.began) < IN_PLACE_MS_MAX { IN_PLACE_BYTES_MAX } else { 0 };
     let valid = validate_within(records, &rules_in(version, &partition.rules()), now, work_bytes_max);
-    let batch =
-        valid.map_err(|error| invalid(&error, partition))?.ok_or_else(|| NotWritten::Costly(Arc::clone(partition), records.clone()))?;
+    let batch = valid.map_err(|error| invalid(&error, partition))?.ok_or_else(|| costly(0 < work_bytes_max))?;
     store(partition, named_as, batch, acks, (tick, now), turn)
 }
 
