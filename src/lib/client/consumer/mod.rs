@@ -405,8 +405,8 @@ impl Consumer {
         &self.client
     }
 
-    /// Leaves the group and ends the background work. Commit before. Fails where the coordinator cannot be told within three seconds: the group
-    /// waits for the member until its session is over then.
+    /// Leaves the group and ends the background work. Commit before. Fails where the coordinator does not answer within three seconds: the group
+    /// may wait for the member until its session is over then.
     pub async fn close(mut self) -> Result<(), ClientError> {
         if let Some(task) = self.group.take() {
             task.abort();

@@ -12,7 +12,7 @@ use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, source_cut, target_lost, target_note};
+use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, TARGET_LOST, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -135,7 +135,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let pumped = match pumped.and_then(|pumped| relay.settle().map(|_| pumped)) {
         Ok(pumped) => pumped,
         Err(error) => {
-            let is_gone = error.downcast_ref::<Failure>().is_some_and(|failure| failure.code == target_lost(&to).code);
+            let is_gone = error.downcast_ref::<Failure>().is_some_and(|failure| failure.code == TARGET_LOST);
             let left = (!is_gone).then(|| what_is_left(&to, txn, relay.stored()));
             relay.abandon();
             let Some(ClientError::Remade { .. }) = error.downcast_ref() else {
