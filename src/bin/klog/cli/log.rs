@@ -44,7 +44,8 @@ pub const VERB: Verb = Verb {
             about: "Take damage out of logs and keep every whole batch",
             more: "What is taken out stays beside the log as FILE.damaged-POSITION. Indexes that are wrong are removed: the next \
                    start of the broker makes them again. The records of an aborted transaction go where its marker is damaged. Where other \
-                   nodes are in sync, remove the partition's folder instead: it is copied from them without a gap. A folder that a broker runs on is refused.",
+                   nodes are in sync, remove the partition's folder instead: it is copied from them without a gap. A folder that a broker runs on is refused. \
+                   A batch whose checksum is right stays, also where its records cannot be read: that is told, and the command fails.",
             examples: &[("klog log repair klog-data --dry-run", "what would be done")],
             flags: &[PLACE, switch("yes", "Do not ask").short('y'), switch("dry-run", "Only show what would be done")],
             verbs: &[],

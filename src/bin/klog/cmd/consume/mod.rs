@@ -439,7 +439,7 @@ impl Reading<'_> {
         let committed = self.commit_last().await;
         // Who has failed at a commit has heard of the coordinator already.
         if let (Err(error), Ok(_), Ok(())) = (self.consumer.close().await, &ended, &committed) {
-            self.talk.warn(format!("the group may not know that we leave, and wait for us until session.timeout.ms is over: {error}"));
+            self.talk.warn(format!("the group may not know that we leave, and may wait for us until session.timeout.ms is over: {error}"));
         }
         self.talk.explain(count_of(self.printer.printed, "record"));
         match ended.and_then(|ended| flushed.map(|()| ended)) {

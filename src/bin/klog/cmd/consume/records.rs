@@ -110,7 +110,8 @@ impl Reading<'_> {
         if merge.is_due() { self.emit(count, plan, false) } else { Ok(false) }
     }
 
-    /// Prints held records whose turn it is; `all`: as far as no partition is known to have more. Up to an end, all partitions are waited for. Gives whether the count is full.
+    /// Prints held records whose turn it is; `all`: as far as no partition is known to have more. Up to an end, all partitions are waited for.
+    /// Gives whether the count is full.
     pub(super) fn emit(&mut self, count: Option<u64>, plan: &Plan, all: bool) -> anyhow::Result<bool> {
         let Some(mut merge) = self.merge.take() else { return Ok(false) };
         let full = self.emit_from(&mut merge, count, plan, all);
