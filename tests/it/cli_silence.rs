@@ -107,17 +107,6 @@ fn a_leader_that_stands_still_holds_up_nobody() {
 }
 
 #[test]
-fn a_question_to_a_leader_that_stands_still_goes_to_the_next() {
-    let place = Place::new();
-    place.cluster("up -d --port auto --set broker.session.timeout.ms=3000").good();
-    place.words("topic create t --assign 2:1:3").good();
-    let others = place.status()["nodes"][0]["address"].as_str().unwrap().to_owned();
-    place.cluster("pause 2 --hang").good();
-    let patience = "-X default.api.timeout.ms=25000 -X socket.connection.setup.timeout.ms=25000";
-    place.words(&format!("topic offsets t -b {others} {patience}")).good();
-}
-
-#[test]
 fn who_follows_hears_of_a_silent_leader_and_reads_from_where_it_wanted() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();

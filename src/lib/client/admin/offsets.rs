@@ -1,12 +1,11 @@
 //! Offsets of partitions: where logs start and end, what was when, and cutting the start off.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 
 use super::{Admin, ClientError, Each, by_topic};
-use crate::client::{Client, Cluster, Isolation, Lane, Target, Topics};
+use crate::client::{Cluster, Isolation, Lane, Target, Topics};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 use crate::wire::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, RequestPartition as ListPartition, RequestTopic as ListTopic,
@@ -19,9 +18,6 @@ use crate::wire::api::k23_offset_for_leader_epoch::{
 };
 use crate::wire::api::{ApiKey, Request};
 use crate::wire::error::ErrorCode;
-
-/// After so long without a leader's answer, others are asked whether it still leads.
-const SILENT_AFTER: Duration = Duration::from_secs(1);
 
 /// Which offset of a partition is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -219,15 +215,7 @@ impl Admin {
             let mut asked = JoinSet::new();
             for (leader, items) in self.leaders(fresh, &mut left, &mut done, &mut failed) {
                 let question = Admin::ask(self.client.clone(), leader, build(&items), patience);
-                let cluster = self.client.cluster();
-                let movable = items.iter().map(|(tp, _)| tp).find(|tp| cluster.partition(tp).is_some_and(|it| 1 < it.replicas.len()));
-                let deposed = until_deposed(self.client.clone(), leader, movable.cloned());
-                asked.spawn(async move {
-                    tokio::select! {
-                        answer = question => (items, answer),
-                        error = deposed => (items, Err(error)),
-                    }
-                });
+                asked.spawn(async move { (items, question.await) });
             }
             while let Some(answered) = asked.join_next().await {
                 // Whoever was asked by a task that broke stays without an answer, and is told so in the end.
@@ -295,19 +283,6 @@ impl Admin {
         });
         leaders
     }
-}
-
-/// Ends when the others say that a leader, which has not answered for a while, leads that partition no more: one that stands still never would.
-async fn until_deposed(client: Client, leader: BrokerId, tp: Option<TopicPartition>) -> ClientError {
-    let Some(tp) = tp else { return std::future::pending().await };
-    tokio::time::sleep(SILENT_AFTER).await;
-    client.fell_silent(leader);
-    while client.cluster().partition(&tp).is_none_or(|partition| partition.leader == Some(leader)) {
-        let look = client.metadata_once(Topics::Named(std::slice::from_ref(&tp.topic)), false);
-        // Who does not answer either has said nothing new.
-        let _ = tokio::join!(tokio::time::timeout(SILENT_AFTER, look), tokio::time::sleep(SILENT_AFTER / 4));
-    }
-    ClientError::broker(format!("broker {leader}"), ErrorCode::NotLeaderOrFollower, None)
 }
 
 /// Why a partition is not among the metadata.
