@@ -140,6 +140,9 @@ fn a_dump_goes_on_behind_a_batch_whose_records_cannot_be_read() {
     let repaired = log(&["repair", folder.path().to_str().unwrap(), "-y"]);
     assert_eq!(repaired.status.code(), Some(1), "{repaired:?}");
     assert!(String::from_utf8_lossy(&repaired.stderr).contains("1 problem that a repair does not mend"), "{repaired:?}");
+    assert!(!segment.with_file_name("leader-epoch-checkpoint").exists());
+    let again = log(&["repair", folder.path().to_str().unwrap(), "-y"]);
+    assert!(again.status.code() == Some(1) && !String::from_utf8_lossy(&again.stderr).contains("nothing to repair"), "{again:?}");
 }
 
 #[test]

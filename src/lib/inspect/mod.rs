@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 pub use crate::log::{DataFolder, FolderError};
 use crate::log::{SWAP_ENDING, SWAP_LEFT};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
-pub use repair::{Repair, repair};
+pub use repair::{Repair, Repaired, repair};
 pub use scan::{FoundBatch, Piece, scan};
 pub use verify::{Problem, Verified, verify};
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
-use super::verify::verify;
+use super::verify::{Problem, verify};
 use crate::log::{EPOCH_FILE, allow_gaps};
 use crate::os::{replace_file, sync_folder};
 
@@ -21,6 +21,16 @@ pub struct Repair {
     pub what: String,
 }
 
+/// What came of the repair of a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Repaired {
+    /// What was done, or would be.
+    pub done: Vec<Repair>,
+    /// What is wrong with its segments afterwards, which a dry run leaves as they are. A batch under a checksum that fits is as somebody wrote
+    /// it, and others may be able to read it.
+    pub left: Vec<Problem>,
+}
+
 /// Bytes of a segment.
 struct Range {
     position: u64,
@@ -28,8 +38,8 @@ struct Range {
 }
 
 /// Repairs a partition, or only says what it would do. The caller sees to it that no node runs on the folder.
-pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
-    let mut done = Vec::new();
+pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
+    let (mut done, mut left) = (Vec::new(), Vec::new());
     let mut indexes: Vec<PathBuf> = Vec::new();
     let unmarked = unmarked(partition)?;
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -70,8 +80,10 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
             done.push(Repair { file, what: "forgets the transactions whose markers are lost".to_owned() });
         }
     }
-    for file in verify(partition)?.problems.into_iter().map(|problem| problem.file) {
+    for problem in verify(partition)?.problems {
+        let file = problem.file.clone();
         match file.extension().and_then(|kind| kind.to_str()) {
+            Some("log") => left.push(problem),
             Some("index" | "timeindex") if file.exists() => indexes.push(file),
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
                 indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
@@ -91,7 +103,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Vec<Repair>> {
     if !dry && !done.is_empty() {
         sync_folder(&partition.folder)?;
     }
-    Ok(done)
+    Ok(Repaired { done, left })
 }
 
 /// The aborted transactions whose markers lie in damage. Their records would be taken for part of the producer's next one.

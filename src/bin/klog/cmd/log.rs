@@ -266,38 +266,32 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         Err(error) => return Err(error.into()),
     };
-    let mut planned = Vec::new();
-    for partition in &partitions {
-        planned.extend(inspect::repair(partition, true).with_context(|| partition.folder.display().to_string())?);
-    }
-    let is_needless = planned.is_empty();
-    let done = match dry || is_needless {
-        true => planned,
-        false => {
-            if !matches.get_flag("yes") && !talk.json {
-                planned.iter().for_each(|repair| talk.warn(format!("{} {}", repair.file.display(), repair.what)));
-            }
-            talk.confirm(&format!("Make {}?", count_of(planned.len() as u64, "repair")), matches.get_flag("yes"))?;
-            // A clean end vouches for files that are about to change.
-            match std::fs::remove_file(folder.join(".kafka_cleanshutdown")) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("removing .kafka_cleanshutdown"),
-                Ok(()) | Err(_) => {}
-            }
-            let mut done = Vec::new();
-            for partition in &partitions {
-                done.extend(inspect::repair(partition, false).with_context(|| partition.folder.display().to_string())?);
-            }
-            done
+    let mut repaired = repair_all(&partitions, true)?;
+    let is_needless = repaired.done.is_empty();
+    if !dry && !is_needless {
+        if !matches.get_flag("yes") && !talk.json {
+            repaired.done.iter().for_each(|repair| talk.warn(format!("{} {}", repair.file.display(), repair.what)));
         }
-    };
+        talk.confirm(&format!("Make {}?", count_of(repaired.done.len() as u64, "repair")), matches.get_flag("yes"))?;
+        // A clean end vouches for files that are about to change.
+        match std::fs::remove_file(folder.join(".kafka_cleanshutdown")) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("removing .kafka_cleanshutdown"),
+            Ok(()) | Err(_) => {}
+        }
+        repaired = repair_all(&partitions, false)?;
+    }
     let mut report = Report::new(talk, "repairs", &["file", "what"]);
-    for repair in done {
+    for repair in repaired.done {
         let file = repair.file.display().to_string();
         report.add(vec![file.clone(), repair.what.clone()], json!({ "file": file, "what": repair.what, "done": !dry }));
     }
     report.finish()?;
-    if !dry || is_needless {
-        check_mended(&partitions, talk)?;
+    // What a dry run leaves is also what it would have taken out.
+    if !repaired.left.is_empty() && (!dry || is_needless) {
+        repaired.left.iter().for_each(|problem| talk.warn(problem.to_string()));
+        let message = format!("{} that a repair does not mend", count_of(repaired.left.len() as u64, "problem"));
+        let hint = "a batch whose checksum is right stays; klog log dump shows its offsets, klog topic trim deletes all up to them";
+        return Err(Failure::failed("damaged", message).hint(hint).into());
     }
     if is_needless {
         talk.note("there is nothing to repair");
@@ -305,18 +299,12 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Not all that is wrong is damage: a batch under a checksum that fits is as somebody wrote it, and others may be able to read it.
-fn check_mended(partitions: &[inspect::Partition], talk: Talk) -> anyhow::Result<()> {
-    let mut left = Vec::new();
+fn repair_all(partitions: &[inspect::Partition], dry: bool) -> anyhow::Result<inspect::Repaired> {
+    let mut all = inspect::Repaired::default();
     for partition in partitions {
-        left.extend(inspect::verify(partition).with_context(|| partition.folder.display().to_string())?.problems);
+        let repaired = inspect::repair(partition, dry).with_context(|| partition.folder.display().to_string())?;
+        all.done.extend(repaired.done);
+        all.left.extend(repaired.left);
     }
-    if left.is_empty() {
-        return Ok(());
-    }
-    left.iter().for_each(|problem| talk.warn(problem.to_string()));
-    let failure = Failure::failed("damaged", format!("{} that a repair does not mend", count_of(left.len() as u64, "problem")));
-    Err(failure
-        .hint("a batch whose checksum is right stays; klog log dump shows its offsets, klog topic trim deletes all up to them")
-        .into())
+    Ok(all)
 }
