@@ -97,8 +97,11 @@ impl Client {
     ) -> Result<(), ClientError> {
         let hasty = Client { unreachable_max: Duration::ZERO, ..self.clone() };
         let told = tokio::time::timeout(LEAVE_MAX, hasty.at_coordinator(group, request, code)).await;
-        let of = || Coordinated::Group(group.to_owned()).to_string();
-        told.unwrap_or_else(|_| Err(ClientError::broker(of(), ErrorCode::CoordinatorNotAvailable, None))).map(drop)
+        let Ok(told) = told else {
+            let (of, why) = (Coordinated::Group(group.to_owned()), format!("no answer within {} s", LEAVE_MAX.as_secs()));
+            return Err(ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, Some(why)));
+        };
+        told.map(drop)
     }
 
     /// [`Client::at_coordinator`] for whatever has a coordinator, in a version of at most `cap`; `retried` says after which errors it is asked again.
