@@ -423,25 +423,26 @@ fn a_reader_up_to_an_end_outlives_no_cluster() {
     assert!(stderr.contains("no broker can be reached") && stderr.contains(node.address()), "{stderr}");
 }
 
-/// The second fetch takes its time, as over a slow link: the node waits for more bytes than there are.
-#[test]
-fn who_follows_by_time_waits_for_older_records_that_are_on_their_way() {
+/// Merges 10 and 20 of one partition with 30 of another. The fetch of 20 takes `wait_ms`, as over a slow link: the node waits for more bytes than
+/// there are.
+fn merged_slowly(wait_ms: u32, flags: &str) -> std::process::Output {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "3"], b"");
     timed(&node, "0", &[10, 20]);
     timed(&node, "1", &[30]);
-    let slow = ["-X", "max.partition.fetch.bytes=100", "-X", "fetch.min.bytes=10000", "-X", "fetch.max.wait.ms=3500"];
-    check(&node, &[&["consume", "t", "--order", "time", "--timeout", "3s"][..], &slow].concat(), "10\n20\n30\n");
+    let slow = format!("-X max.partition.fetch.bytes=100 -X fetch.min.bytes=10000 -X fetch.max.wait.ms={wait_ms}");
+    klog(&node, &format!("consume t --order time {flags} {slow}").split(' ').collect::<Vec<_>>(), b"")
+}
+
+#[test]
+fn who_follows_by_time_waits_for_older_records_that_are_on_their_way() {
+    let output = merged_slowly(3_500, "--timeout 3s");
+    assert!(output.status.success() && output.stdout == b"10\n20\n30\n", "{output:?}");
 }
 
 #[test]
 fn a_count_is_not_filled_with_what_is_younger_than_records_that_did_not_come_in_time() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
-    timed(&node, "0", &[10, 20]);
-    timed(&node, "1", &[30]);
-    let slow = ["-X", "max.partition.fetch.bytes=100", "-X", "fetch.min.bytes=10000", "-X", "fetch.max.wait.ms=30000"];
-    let output = klog(&node, &[&["consume", "t", "--order", "time", "-e", "-c", "2", "--timeout", "1s"][..], &slow].concat(), b"");
+    let output = merged_slowly(30_000, "-e -c 2 --timeout 1s");
     assert!(output.status.code() == Some(1) && b"10\n".starts_with(&output.stdout), "{output:?}");
 }
 
