@@ -68,25 +68,30 @@ pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) ->
 
 /// The answer to who may not; a topic that one may not know of keeps its name to itself.
 fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), ResponseTopic> {
-    let known = match key {
-        TopicKey::Name(name) => Some(name.as_str()),
-        TopicKey::Id(id) => image.topic_by_id(*id).map(|topic| topic.name.as_str()),
-    };
-    let Some(name) = known else { return Ok(()) };
     if cx.has_right(AclOperation::Delete, On::Cluster) {
         return Ok(());
     }
+    let name = match key {
+        TopicKey::Name(name) => name.as_str(),
+        TopicKey::Id(id) => match image.topic_by_id(*id) {
+            Some(topic) => topic.name.as_str(),
+            None if cx.is_sent_again() => return Err(named(key.clone())),
+            // Race: the topic may be there by the time the controller decides, and nobody has asked whose it is.
+            None => return Err(unknown(key, &Refusal::UnknownTopicId { id: *id })),
+        },
+    };
     let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
     match (key, cx.may(AclOperation::Describe, On::Topic(name)), cx.may(AclOperation::Delete, On::Topic(name))) {
         // By name the answer would tell whether there is such a topic. Who has its id knows that.
         (TopicKey::Name(_), Err(code), _) | (TopicKey::Id(_), Err(_), Err(code)) => Err(denied(code)),
         (_, _, Ok(())) => Ok(()),
-        (_, Ok(()), Err(_)) if image.topic(name).is_none() => {
-            let refusal = Refusal::UnknownTopic { name: name.to_owned() };
-            Err(failed(key.clone(), to_wire::refusal(&refusal), refusal.to_string()))
-        }
+        (_, Ok(()), Err(_)) if image.topic(name).is_none() => Err(unknown(key, &Refusal::UnknownTopic { name: name.to_owned() })),
         (_, Ok(()), Err(code)) => Err(ResponseTopic { name: Some(name.to_owned()), ..denied(code) }),
     }
+}
+
+fn unknown(key: &TopicKey, refusal: &Refusal) -> ResponseTopic {
+    failed(key.clone(), to_wire::refusal(refusal), refusal.to_string())
 }
 
 fn code(version: i16, refusal: &Refusal) -> ErrorCode {
@@ -106,4 +111,26 @@ fn named(key: TopicKey) -> ResponseTopic {
         TopicKey::Id(id) => (None, id),
     };
     ResponseTopic { name, topic_id, ..ResponseTopic::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::{Server, ServerConfig};
+
+    #[tokio::test]
+    async fn a_topic_that_is_not_shown_yet_is_not_anybodys_to_delete() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = [("authorizer.class.name", "StandardAuthorizer"), ("super.users", "User:admin")];
+        let settings = settings.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: folder.path().to_owned(), settings, ..ServerConfig::default() };
+        let server = Server::start(config).await.expect("starts");
+        let cx = Context::of_client(server.node().clone(), server.address().ip(), server.address());
+        let before = cx.node.image();
+        cx.node.create_on_demand(&["t"]).await.expect("is made");
+        let key = TopicKey::Id(cx.node.image().topic("t").expect("was made").id);
+        let refused = may_delete(&cx, &before, &key).expect_err("does not get to the controller");
+        assert_eq!(ErrorCode::from(refused.error_code), ErrorCode::UnknownTopicId);
+        server.stop().await.expect("stops");
+    }
 }
