@@ -79,7 +79,7 @@ pub fn add_partition(conn: &mut Raw, by: &Producer) {
         v3_and_below_transactional_id: ID.into(),
         v3_and_below_producer_id: by.id,
         v3_and_below_producer_epoch: by.epoch,
-        v3_and_below_topics: vec![k24::RequestTopic { name: TOPIC.into(), partitions: vec![0] }],
+        v3_and_below_topics: vec![k24::RequestTopic { name: TOPIC.into(), partitions: vec![0], ..Default::default() }],
         ..Default::default()
     };
     until("the partition is in", LONG, || {
@@ -232,7 +232,7 @@ fn internal_topics_are_not_added_to_a_transaction_by_name() {
     for name in ["__consumer_offsets", "__transaction_state"] {
         let request = k24::AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: ID.into(),
-            v3_and_below_topics: vec![k24::RequestTopic { name: name.into(), partitions: vec![0] }],
+            v3_and_below_topics: vec![k24::RequestTopic { name: name.into(), partitions: vec![0], ..Default::default() }],
             ..Default::default()
         };
         let code = conn.call(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code;

@@ -94,17 +94,15 @@ async fn one_of_several(cx: &Context, transaction: RequestTransaction) -> Respon
 }
 
 async fn join(cx: &Context, transaction: &RequestTransaction, protocol: Protocol) -> Vec<ErrorCode> {
-    let named = partitions_of(&transaction.topics);
+    let named = partitions_of(&cx.node.image(), &transaction.topics);
     let all = |code: ErrorCode| named.iter().map(|_| code).collect::<Vec<_>>();
     if transaction.transactional_id.is_empty() {
         return all(ErrorCode::InvalidRequest);
     }
-    let image = cx.node.image();
-    let is_there = |at: &TopicPartition| image.topic(at.topic.as_str()).is_some_and(|topic| topic.partition(at.partition).is_some());
-    let known: Vec<TopicPartition> = named.iter().flatten().filter(|at| is_there(at)).cloned().collect();
+    let known: Vec<TopicPartition> = named.iter().flatten().cloned().collect();
     if known.len() < named.len() && !transaction.verify_only {
         // All or nothing: a client that was told that one is missing must not find the others added.
-        let code = |at: &Option<TopicPartition>| match at.as_ref().is_some_and(&is_there) {
+        let code = |at: &Option<TopicPartition>| match at.is_some() {
             true => ErrorCode::OperationNotAttempted,
             false => ErrorCode::UnknownTopicOrPartition,
         };
@@ -117,7 +115,7 @@ async fn join(cx: &Context, transaction: &RequestTransaction, protocol: Protocol
     let id = transaction.transactional_id.as_str().into();
     if transaction.verify_only {
         let mut codes = cx.node.in_txn_here(InTxn::Verify, &id, producer, &known).await.into_iter();
-        let code = |at: &Option<TopicPartition>| match at.as_ref().is_some_and(&is_there) {
+        let code = |at: &Option<TopicPartition>| match at.is_some() {
             true => codes.next().and_then(Result::err).unwrap_or(ErrorCode::None),
             false => ErrorCode::UnknownTopicOrPartition,
         };

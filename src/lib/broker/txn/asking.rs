@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use crate::client::peer::Lane;
+use crate::controller::ClusterImage;
 use crate::txn::{Ask, Producer, Protocol, Replied, TxnError};
-use crate::types::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
+use crate::types::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicPartition, TransactionalId, Uuid};
 use crate::wire::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, RequestTopic, RequestTransaction, ResponseResultsByTransaction,
 };
@@ -30,13 +31,16 @@ impl Node {
     /// Whether a producer may write to these partitions in its transaction, one answer for each, in their order. The codes are the
     /// coordinator's own; TRANSACTION_ABORTABLE says that the partition is not in the transaction. Where this node is the coordinator and
     /// nothing has to be written, the answer is there at the first poll.
+    ///
+    /// Markers go where the coordinator's image says. So it takes no partition that this does not show, under that id: it would tell a topic
+    /// that had the name before, or nobody, and the transaction would stay open for good. Such a partition is an unknown one for now.
     pub async fn in_txn(
         self: &Arc<Self>,
         asked: InTxn,
         transactional_id: &str,
         producer_id: i64,
         producer_epoch: i16,
-        partitions: &[TopicPartition],
+        partitions: &[(TopicPartition, TopicId)],
     ) -> Vec<Result<(), ErrorCode>> {
         let all = |code: ErrorCode| partitions.iter().map(|_| Err(code)).collect();
         let coordinator = match self.transaction_leader(transactional_id) {
@@ -45,7 +49,10 @@ impl Node {
                     Ok(producer) => producer,
                     Err(error) => return all(to_wire::transaction(error)),
                 };
-                return self.in_txn_here(asked, &transactional_id.into(), producer, partitions).await;
+                // A new topic's logs are open a moment before it is shown.
+                let shown = partitions.iter().map(|(at, id)| shows(&self.image(), at, *id).then(|| at.clone())).collect::<Option<Vec<_>>>();
+                let Some(shown) = shown else { return all(ErrorCode::UnknownTopicOrPartition) };
+                return self.in_txn_here(asked, &transactional_id.into(), producer, &shown).await;
             }
             Some(coordinator) => coordinator,
             None => return all(ErrorCode::CoordinatorNotAvailable),
@@ -63,11 +70,7 @@ impl Node {
         }
         let Ok(Some(answer)) = answer.await else { return all(ErrorCode::CoordinatorNotAvailable) };
         let code = |at: &TopicPartition| code_of(&answer, at).unwrap_or(ErrorCode::UnknownServerError);
-        partitions.iter().map(|at| Some(code(at)).filter(|code| code.is_error()).map_or(Ok(()), Err)).collect()
-    }
-
-    fn shows(&self, at: &TopicPartition) -> bool {
-        self.image().topic(at.topic.as_str()).is_some_and(|topic| topic.partition(at.partition).is_some())
+        partitions.iter().map(|(at, _)| Some(code(at)).filter(|code| code.is_error()).map_or(Ok(()), Err)).collect()
     }
 
     /// The same, where this node is the coordinator.
@@ -78,10 +81,6 @@ impl Node {
         producer: Producer,
         partitions: &[TopicPartition],
     ) -> Vec<Result<(), ErrorCode>> {
-        if asked == InTxn::Add && !partitions.iter().all(|at| self.shows(at)) {
-            // A new topic's logs are open a moment before it is shown. Until then it would be taken for a deleted one, which needs no marker.
-            return partitions.iter().map(|_| Err(ErrorCode::UnknownTopicOrPartition)).collect();
-        }
         let ask = match asked {
             InTxn::Verify => Ask::Verify { producer, partitions: partitions.to_vec() },
             InTxn::Add => Ask::Add { producer, partitions: partitions.iter().cloned().collect(), protocol: Protocol::V2 },
@@ -120,22 +119,27 @@ pub fn producer_of(id: i64, epoch: i16) -> Result<Producer, TxnError> {
     Ok(Producer { id, epoch })
 }
 
-/// The partitions that a request names; `None` in place of those that cannot be.
-pub fn partitions_of(topics: &[RequestTopic]) -> Vec<Option<TopicPartition>> {
+/// Whether the image has that partition, in the topic of that id; any topic of its name will do for a nil one.
+fn shows(image: &ClusterImage, at: &TopicPartition, id: TopicId) -> bool {
+    image.topic(at.topic.as_str()).is_some_and(|topic| (id == Uuid::ZERO || id == topic.id) && topic.partition(at.partition).is_some())
+}
+
+/// The partitions that a request names; `None` in place of those that the image does not show.
+pub fn partitions_of(image: &ClusterImage, topics: &[RequestTopic]) -> Vec<Option<TopicPartition>> {
     let of_topic = |topic: &RequestTopic| {
         let name = TopicName::new(&topic.name).ok();
         let at = |index: &i32| Some(TopicPartition { topic: name.clone()?, partition: PartitionIndex::new(*index)? });
-        topic.partitions.iter().map(at).collect::<Vec<_>>()
+        topic.partitions.iter().map(|index| at(index).filter(|at| shows(image, at, topic.topic_id))).collect::<Vec<_>>()
     };
     topics.iter().flat_map(of_topic).collect()
 }
 
-fn topics(partitions: &[TopicPartition]) -> Vec<RequestTopic> {
+fn topics(partitions: &[(TopicPartition, TopicId)]) -> Vec<RequestTopic> {
     let mut topics: Vec<RequestTopic> = Vec::new();
-    for TopicPartition { topic, partition } in partitions {
-        match topics.iter_mut().find(|known| known.name == topic.as_str()) {
+    for (TopicPartition { topic, partition }, topic_id) in partitions {
+        match topics.iter_mut().find(|known| known.topic_id == *topic_id) {
             Some(known) => known.partitions.push(partition.get()),
-            None => topics.push(RequestTopic { name: topic.to_string(), partitions: vec![partition.get()] }),
+            None => topics.push(RequestTopic { name: topic.to_string(), partitions: vec![partition.get()], topic_id: *topic_id }),
         }
     }
     topics
@@ -172,8 +176,16 @@ mod tests {
             topic: TopicName::new(topic).expect("a name"),
             partition: PartitionIndex::new(0).expect("a number"),
         };
-        for (topic, answer) in [("unknown", Err(ErrorCode::UnknownTopicOrPartition)), (super::super::TRANSACTIONS_TOPIC, Ok(()))] {
-            assert_eq!(node.in_txn(InTxn::Add, "t", 7, 0, &[first(topic)]).await, [answer]);
+        let own = super::super::TRANSACTIONS_TOPIC;
+        let (id, other) = (node.image().topic(own).expect("was made").id, Uuid::from_bytes([7; 16]));
+        let unknown = Err(ErrorCode::UnknownTopicOrPartition);
+        for asked in [InTxn::Add, InTxn::Verify] {
+            for (topic, id, answer) in [("unknown", other, unknown), (own, other, unknown), (own, id, Ok(()))] {
+                let partitions = [(first(topic), id)];
+                assert_eq!(node.in_txn(asked, "t", 7, 0, &partitions).await, [answer], "{asked:?} {topic}");
+                // So it is where another node asks.
+                assert_eq!(partitions_of(&node.image(), &topics(&partitions)), [answer.ok().map(|()| first(topic))]);
+            }
         }
         server.stop().await.expect("stops");
     }

@@ -64,16 +64,18 @@ async fn tell(node: &Arc<Node>, coordinator: &Coordinator<OfTransactions>, marki
 }
 
 /// Who leads what is left. A partition that is no more needs no marker; one without a leader waits for one. A new coordinator may be at work
-/// before the image is shown that made it one: what an older image lacks may only just have been made, and waits, too.
+/// before the image is shown that made it one: an older image may lack a topic that has just been made, or show the one that had its name, so all wait.
 fn by_leader(image: &ClusterImage, log: &OwnLog, left: &mut BTreeSet<TopicPartition>) -> BTreeMap<BrokerId, Vec<TopicPartition>> {
-    let is_old = !log.is_shown_in(image);
     let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+    if !log.is_shown_in(image) {
+        return by_leader;
+    }
     left.retain(|at| {
         let partition = image.topic(at.topic.as_str()).and_then(|topic| topic.partition(at.partition));
         if let Some(leader) = partition.and_then(|partition| partition.leader) {
             by_leader.entry(leader).or_default().push(at.clone());
         }
-        partition.is_some() || is_old
+        partition.is_some()
     });
     by_leader
 }
@@ -146,7 +148,7 @@ mod tests {
     use crate::broker::txn::TRANSACTIONS_TOPIC;
 
     #[tokio::test]
-    async fn only_an_image_of_its_own_time_tells_a_coordinator_what_is_deleted() {
+    async fn only_an_image_of_its_own_time_tells_a_coordinator_where_markers_go() {
         let folder = tempfile::tempdir().expect("a folder");
         let server = Server::alone(folder.path()).await;
         let node = server.node();
@@ -154,10 +156,10 @@ mod tests {
         let partition = node.partition_here(TRANSACTIONS_TOPIC, "t").expect("is led here");
         let shown = partition.marks(None).expect("is led here").leader_epoch;
         let unknown = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
-        for (epoch, left_count) in [(shown.next(), 1), (shown, 0)] {
-            let mut left = BTreeSet::from([unknown.clone()]);
-            assert!(by_leader(&node.image(), &OwnLog::new(partition.clone(), epoch), &mut left).is_empty());
-            assert_eq!(left.len(), left_count, "led under {epoch}, shown under {shown}");
+        for (epoch, left_count, told_count) in [(shown.next(), 2, 0), (shown, 1, 1)] {
+            let mut left = BTreeSet::from([unknown.clone(), partition.tp().clone()]);
+            let told = by_leader(&node.image(), &OwnLog::new(partition.clone(), epoch), &mut left);
+            assert_eq!((left.len(), told.len()), (left_count, told_count), "led under {epoch}, shown under {shown}");
         }
         server.stop().await.expect("stops");
     }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::log::TxnProof;
-use crate::types::{Clock as _, TopicPartition};
+use crate::types::Clock as _;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
 
@@ -33,8 +33,8 @@ impl Node {
         };
         let mut proofs: Vec<Result<TxnProof, ErrorCode>> = partitions.iter().map(begin).collect();
         let open = |proof: &Result<TxnProof, ErrorCode>| matches!(proof, Ok(TxnProof::Verified(_)));
-        let unknown: Vec<TopicPartition> =
-            partitions.iter().zip(&proofs).filter(|(_, proof)| open(proof)).map(|((partition, _), _)| partition.tp().clone()).collect();
+        let unknown = partitions.iter().zip(&proofs).filter(|(_, proof)| open(proof));
+        let unknown: Vec<_> = unknown.map(|((partition, _), _)| (partition.tp().clone(), partition.topic_id())).collect();
         if unknown.is_empty() {
             return proofs;
         }

@@ -195,6 +195,7 @@ impl Transactions {
         let topic = |(name, partitions): (String, Vec<(i32, ())>)| JoinTopic {
             name,
             partitions: partitions.into_iter().map(|(number, ())| number).collect(),
+            ..JoinTopic::default()
         };
         let identity = self.identity();
         let request = AddPartitionsToTxnRequest {

@@ -1,6 +1,7 @@
 //! Key 24, AddPartitionsToTxn: versions 0-5, flexible from 3.
 //! Owns the shape of both messages; must never know what a broker does with them.
 
+use crate::types::Uuid;
 use crate::wire::codec::message;
 
 message! {
@@ -20,10 +21,11 @@ message! {
         verify_only: bool => 4..,
         topics: Vec<RequestTopic> => 4..,
     }
-    /// Part of the request of key 24.
+    /// Part of the request of key 24. `topic_id` is klog's own: by it a leader says which topic of that name it means.
     RequestTopic {
         name: String => 0..,
         partitions: Vec<i32> => 0..,
+        topic_id: Uuid => 4..; tag 10000,
     }
     /// Response of key 24, versions 0-5.
     AddPartitionsToTxnResponse {
