@@ -412,6 +412,22 @@ fn partitions_that_nobody_leads_are_told() {
 }
 
 #[test]
+fn every_way_to_start_nodes_tells_of_partitions_whose_records_nobody_has() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "1:2"]).good();
+    place.cluster("stop 2").good();
+    fs::write(place.path("lines"), "a\n").unwrap();
+    place.klog(&["produce", "t", "-l", place.path("lines").to_str().unwrap()]).good();
+    place.cluster("down").good();
+    fs::remove_dir_all(place.clusters().join("dev/node-1/t-0")).unwrap();
+    for verbs in [&["start 1 2 3"][..], &["restart"], &["stop 2", "start 2"], &["down", "up -d"]] {
+        let said = verbs.iter().map(|verb| place.cluster(verb).good().stderr).collect::<String>();
+        assert!(said.contains("nobody is known to have all records of 1 partition"), "{verbs:?}: {said}");
+    }
+}
+
+#[test]
 fn without_a_controller_a_question_about_it_is_answered_soon() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();

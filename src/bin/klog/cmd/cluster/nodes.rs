@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, spread_leaders, stranded};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, Status, spread_leaders, stranded};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -155,8 +155,8 @@ pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         let readiness = cluster.start(&idle, &program).await?;
         tell(readiness, talk);
-        if readiness == Readiness::TakesRecords && idle.len() == cluster.state().nodes.len() {
-            spread_leaders(cluster.state()).await;
+        if readiness == Readiness::TakesRecords {
+            see_to_leaders(cluster.state(), &idle, talk).await;
         }
         idle.iter().for_each(|id| add(&mut report, *id, "running"));
         Ok(())
@@ -173,6 +173,24 @@ pub fn tell(readiness: Readiness, talk: Talk) {
         Readiness::NotAwaited => {
             talk.warn("too few of the nodes run or reach each other: those that were started take no records until more are, or klog cluster heal");
         }
+    }
+}
+
+/// What follows a start of nodes that take records: partitions that stay without a leader are told, and where all nodes have started anew
+/// the leaders are spread.
+pub async fn see_to_leaders(state: &ClusterState, started: &[BrokerId], talk: Talk) {
+    // One that is away may have all records of what nobody leads.
+    if state.nodes.iter().any(|node| node.state() != State::Running) || !state.cuts.is_empty() {
+        return;
+    }
+    let Some(partitions) = Status::of(state).await.partitions else { return };
+    if 0 < partitions.offline_count {
+        talk.warn(format!(
+            "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
+            count_of(partitions.offline_count as u64, "partition")
+        ));
+    } else if 0 < partitions.all_count && state.nodes.iter().all(|node| started.contains(&node.id())) {
+        spread_leaders(state).await;
     }
 }
 
@@ -193,8 +211,8 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             ids = cluster.state().ids();
         }
         let ids = known(&cluster, ids, &mut report);
-        let mut spreads = cluster.state().nodes.iter().all(|node| ids.contains(&node.id()));
-        let turns = if rolling { in_turn(cluster.state(), &ids)? } else { vec![ids] };
+        let mut all_take_records = true;
+        let turns = if rolling { in_turn(cluster.state(), &ids)? } else { vec![ids.clone()] };
         for ids in turns {
             let what = format!("restarting node {}", list_of(&ids));
             let lives = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
@@ -212,18 +230,18 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 talk.warn(format!("node {} did not stop and was killed", stopped.id));
             }
             tell(readiness, talk);
-            spreads &= readiness == Readiness::TakesRecords;
+            all_take_records &= readiness == Readiness::TakesRecords;
             ids.iter().for_each(|id| add(&mut report, *id, "running"));
             if rolling {
                 until_whole(&cluster, &mut ends, talk).await?;
             }
         }
-        if spreads {
-            let spreading = async {
-                spread_leaders(cluster.state()).await;
+        if all_take_records {
+            let seeing = async {
+                see_to_leaders(cluster.state(), &ids, talk).await;
                 Ok(())
             };
-            interruptible_by(&mut ends, talk, "spreading the leaders", spreading).await?;
+            interruptible_by(&mut ends, talk, "looking at the leaders", seeing).await?;
         }
         anyhow::Ok(())
     })?;

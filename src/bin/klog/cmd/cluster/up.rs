@@ -21,7 +21,7 @@ use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
 use crate::flags::{text, texts};
 use crate::output::Talk;
-use crate::report::{count_of, list_of};
+use crate::report::list_of;
 use crate::session::usual_brokers;
 
 /// Between two pictures of a cluster in the foreground.
@@ -47,17 +47,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         })?;
         tell(&up, began.elapsed(), talk)?;
         let state = up.cluster.state().clone();
-        // One that is paused may have all records of what nobody leads.
-        let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
-        if all_run
-            && let Came::Started { ids, readiness: Readiness::TakesRecords } = &up.came
-            && let Some(partitions) = Status::of(&state).await.partitions
-        {
-            tell_leaderless(partitions.offline_count, talk);
-            if ids.len() == state.nodes.len() && partitions.offline_count == 0 && 0 < partitions.all_count {
-                cluster::spread_leaders(&state).await;
-            }
+        if let Came::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
+            nodes::see_to_leaders(&state, ids, talk).await;
         }
+        let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
         if all_run && matches!(up.came, Came::Already { .. }) {
             tell_silent(&state, talk).await;
         }
@@ -161,16 +154,6 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
         }
     }
     Ok(())
-}
-
-/// With all nodes there, nothing is left to wait for: those that had all records of such a partition have lost some.
-fn tell_leaderless(offline_count: usize, talk: Talk) {
-    if 0 < offline_count {
-        talk.warn(format!(
-            "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
-            count_of(offline_count as u64, "partition")
-        ));
-    }
 }
 
 /// That a process runs does not say that it serves.
