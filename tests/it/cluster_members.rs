@@ -1,7 +1,7 @@
 //! Nodes that go for good: what is left elects, has all records, and starts again. It knows the real binary from outside only.
 
 use std::fs;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use klog::cluster::{Begun, Cluster, Home};
 use klog::types::BrokerId;
@@ -321,13 +321,27 @@ fn with_a_move_held_up() -> Place {
     place
 }
 
-#[test]
-fn a_move_that_is_taken_back_is_no_success() {
-    let place = with_a_move_held_up();
+/// The command that waits for that move, once this has begun.
+fn waiting_for_the_move(place: &Place) -> Child {
     let brokers = place.status()["brokers"].as_str().unwrap().split(',').next().unwrap().to_owned();
     let mut moving = place.command(&["-b", &brokers, "topic", "replicas", "t", "--assign", "3:4", "-y"]);
     let moving = moving.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    until("the move has begun", LONG, || (replicas(&place, "t") != serde_json::json!([1, 2])).then_some(()));
+    until("the move has begun", LONG, || (replicas(place, "t") != serde_json::json!([1, 2])).then_some(()));
+    moving
+}
+
+#[test]
+fn who_ends_the_wait_for_a_move_is_told_that_it_goes_on() {
+    let place = with_a_move_held_up();
+    let moving = waiting_for_the_move(&place);
+    kill(Pid::from_raw(moving.id().cast_signed()), Signal::SIGTERM).unwrap();
+    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["a signal came", "it goes on", "--cancel"]);
+}
+
+#[test]
+fn a_move_that_is_taken_back_is_no_success() {
+    let place = with_a_move_held_up();
+    let moving = waiting_for_the_move(&place);
     place.klog(&["topic", "replicas", "t", "--cancel", "-y"]).good();
     Did::of(&moving.wait_with_output().unwrap()).bad(1, &["t-0 is not on 3,4"]);
 }

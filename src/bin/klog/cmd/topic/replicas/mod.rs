@@ -16,6 +16,7 @@ use crate::flags::{self, assignment, duration, number, text, texts};
 use crate::output::{Talk, Unit};
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;
+use crate::signals::Stop;
 use plan::{Present, choose};
 
 /// How long a move is waited for where nothing else is said.
@@ -24,6 +25,8 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 const KNOWN_WITHIN: Duration = Duration::from_secs(5);
 /// How often it is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The hint about a move that is waited for no longer.
+const GOES_ON: &str = "it goes on: klog topic replicas shows it, --cancel takes it back";
 
 /// One partition's replicas, as they are and as they shall be.
 #[derive(Clone, Debug, PartialEq)]
@@ -219,12 +222,14 @@ fn do_moves(
         return Ok(());
     }
     session.confirm(talk, &format!("Move the replicas of {}?", count_of(moves.len() as u64, "partition")), matches.get_flag("yes"))?;
+    // Who ends the command may take it for the end of the moves.
+    let stop = Stop::install(talk)?;
     let started = start(session, moves, report)?;
     if matches.get_flag("no-wait") {
         started.iter().for_each(|each| add(report, each, "moving"));
         return Ok(());
     }
-    let left = wait_for(session, &started, talk, wait)?;
+    let left = wait_for(session, &started, talk, wait, &stop)?;
     let left_of = |each: &Move| left.iter().find(|moving| moving.tp == each.tp);
     let astray = astray(session, started.iter().filter(|each| left_of(each).is_none()).collect())?;
     for each in &started {
@@ -271,13 +276,17 @@ pub fn start(session: &Session, moves: &[Move], report: &mut Report) -> anyhow::
     Ok(started)
 }
 
-/// Waits until they are done. Gives those that were not in time.
-fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration) -> Result<Vec<Reassignment>, ClientError> {
+/// Waits until they are done. Gives those that were not in time; a signal is an error.
+fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop: &Stop) -> anyhow::Result<Vec<Reassignment>> {
     let tps: Vec<TopicPartition> = moves.iter().map(|each| each.tp.clone()).collect();
     let mut progress = talk.progress("moved", Some(tps.len() as u64), Unit::Partitions);
     let began = Instant::now();
     loop {
-        let left = session.wait(session.client.admin().list_reassignments(Some(&tps)))?;
+        let Some(left) = session.wait(stop.clone().unless_asked(session.client.admin().list_reassignments(Some(&tps)))) else {
+            progress.clear();
+            return Err(Failure::interrupted("a signal came before the move had ended").hint(GOES_ON).into());
+        };
+        let left = left?;
         progress.set((tps.len() - left.len().min(tps.len())) as u64);
         if left.is_empty() || wait <= began.elapsed() {
             progress.clear();
@@ -292,7 +301,7 @@ fn not_done(moving: &Reassignment, wait: Duration) -> Failure {
         true => format!("{}: still moving after {} s", moving.tp, wait.as_secs()),
         false => format!("{}: broker {} is not in sync after {} s", moving.tp, list_of(&moving.adding), wait.as_secs()),
     };
-    Failure::failed("not_done", text).hint("it goes on: klog topic replicas shows it, --cancel takes it back, --timeout waits longer")
+    Failure::failed("not_done", text).hint(format!("{GOES_ON}, --timeout waits longer"))
 }
 
 fn object(each: &Move) -> Value {
