@@ -7,8 +7,10 @@ use std::os::fd::IntoRawFd as _;
 
 use klog::broker::{ClusterConfig, Server, ServerConfig};
 use klog::client::peer::Secret;
+use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::cli_records::{lines, ok};
+use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 use crate::trio::{Nodes, id};
 
@@ -39,6 +41,16 @@ fn a_node_tells_prometheus_how_it_is() {
     ok(&node, &["topic", "create", "orders", "-p", "2"], b"");
     ok(&node, &["produce", "orders", "-p", "1"], lines(1..=10).as_bytes());
     ok(&node, &["consume", "orders", "-g", "billing", "-c", "4"], b"");
+    let joining = ConsumerGroupHeartbeatRequest {
+        group_id: "newer".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_names: Some(vec!["orders".into()]),
+        topic_partitions: Some(Vec::new()),
+        ..ConsumerGroupHeartbeatRequest::default()
+    };
+    let mut member = Raw::connect(node.address()).unwrap();
+    assert_eq!(member.call(1, &joining).error_code, 0);
     let (status, page) = get(&address, "/metrics");
     assert_eq!(status, 200);
     let value = |name: &str| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok());
@@ -53,6 +65,7 @@ fn a_node_tells_prometheus_how_it_is() {
         ("kafka_consumergroup_current_offset{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}", 4.0),
         ("kafka_consumergroup_lag{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}", 6.0),
         ("kafka_consumergroup_members{consumergroup=\"billing\"}", 0.0),
+        ("kafka_consumergroup_members{consumergroup=\"newer\"}", 1.0),
         ("klog_request_duration_seconds_count{request=\"CreateTopics\"}", 1.0),
         ("klog_request_duration_seconds_bucket{request=\"CreateTopics\",le=\"+Inf\"}", 1.0),
     ] {

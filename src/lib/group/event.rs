@@ -505,6 +505,8 @@ pub struct Listed {
     pub protocol_type: Arc<str>,
     /// Its state.
     pub state: GroupState,
+    /// How many members it has, by whichever protocol.
+    pub members_count: usize,
 }
 
 /// A group at a glance.

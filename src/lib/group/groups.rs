@@ -223,6 +223,7 @@ impl Groups {
             is_assigned_to: group.consumers.is_some(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
             state: group.state(),
+            members_count: group.consumers.as_ref().map_or(group.members.count(), |consumers| consumers.count()),
         })
     }
 

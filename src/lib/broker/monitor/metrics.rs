@@ -118,11 +118,10 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
     let read = node.read_groups(|groups| {
         let one = |listed: Listed| {
             let name: &str = &listed.group;
-            let members_count = groups.describe(name).map_or(0, |described| described.members.len());
             let position = |(topic, partition, at): (&TopicName, PartitionIndex, &Committed)| {
                 (TopicPartition { topic: topic.clone(), partition }, at.offset)
             };
-            (name.to_owned(), members_count, groups.all_committed(name).map(position).collect::<Vec<_>>())
+            (name.to_owned(), listed.members_count, groups.all_committed(name).map(position).collect::<Vec<_>>())
         };
         groups.list().map(one).collect::<Vec<_>>()
     });
