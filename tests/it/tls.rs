@@ -176,6 +176,18 @@ fn a_node_speaks_tls_itself() {
 }
 
 #[test]
+fn each_renewal_that_fails_is_told() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = key_store(folder.path(), "localhost");
+    let node = Node::start_with(&["--set", &format!("ssl.keystore.location={file}")]);
+    for (count, written) in [(1, "nothing"), (2, "nothing again")] {
+        std::fs::write(&file, written).unwrap();
+        said(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "");
+        until("it is told", LONG, || (node.stderr().matches("from before serve on").count() == count).then_some(()));
+    }
+}
+
+#[test]
 fn nothing_is_sent_in_clear_to_a_broker_that_was_written_as_a_secure_one() {
     let (plain, home) = (Node::start(), tempfile::tempdir().unwrap());
     let (at, authorities) = (plain.address(), format!("ssl.ca.location={}", pem("ca")));

@@ -137,7 +137,7 @@ pub struct Notices {
 
 #[derive(Debug, Default)]
 struct State {
-    /// There are no more than folders, files, nodes, errors of the system and reasons to send a client away.
+    /// There are no more than folders, files, renewals of certificates, nodes, errors of the system and reasons to send a client away.
     known: BTreeSet<String>,
     /// The denials that were told lately, each with its user, and when the first of them was.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,

@@ -77,7 +77,8 @@ impl Tls {
         if now != made.0 {
             match server_config(&self.settings, own) {
                 Ok(config) => *made = (now, config),
-                Err(error) => notices.add(&Notice::Renewal(error)),
+                // Once for each state of the files: next year's may fail in the same words.
+                Err(error) => notices.add_as(format!("renewal {now:?}"), &Notice::Renewal(error)),
             }
         }
         Arc::clone(&made.1)
