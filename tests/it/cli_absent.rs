@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::cluster_local::Place;
+use crate::cluster_local::{Did, Place};
 use crate::support::{LONG, until};
 
 /// Three nodes, with one replica of what coordinators keep.
@@ -143,6 +143,12 @@ fn what_is_to_be_changed_is_not_asked_of_a_node_that_is_cut_off() {
     std::fs::write(&file, "topics:\n  old: {partitions: 3}\n  new: {}\n").unwrap();
     assert!(at(&format!("topic apply -f {}", file.display())).good().stderr.contains("everything is as"));
     assert_eq!(at("topic delete new --if-exists -y --no-headers").good().stdout, "new\tdeleted\n");
+    let password = |verb: &str| {
+        let address = place.status()["nodes"][1]["address"].as_str().unwrap().to_owned();
+        Did::of(&place.command(&["user", verb, "u", "-b", &address]).env("KLOG_NEW_PASSWORD", "s3cret").output().unwrap())
+    };
+    password("create").good();
+    password("create").bad(1, &["there is a user 'u'"]);
     at("quota remove --user u").good();
     at("acl remove --user u -y").good();
 }

@@ -1,7 +1,7 @@
 //! Verbs whose answers get lost on the way, and whose records go before they are read: what they say then is true.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{self as k00, ProduceRequest, ProduceResponse};
@@ -13,6 +13,7 @@ use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsRespon
 use klog::wire::api::k23_offset_for_leader_epoch as k23;
 use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult};
 use klog::wire::api::k44_incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource};
+use klog::wire::api::k51_alter_user_scram_credentials as k51;
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
 use klog::wire::error::ErrorCode;
@@ -324,6 +325,28 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     let output = klog(&node, &["consume", "t", "-g", "g", "-e"], b"");
     assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("it is read from 3 on"), "{output:?}");
     check(&node, &["group", "export", "g"], "t,0,4\n");
+}
+
+/// Apache Kafka takes one credential of a user at a time.
+#[test]
+fn a_password_is_changed_at_once_or_it_is_told_how_far() {
+    let watched = Watched::start();
+    let asked = Arc::new(Mutex::new(Vec::new()));
+    let heard = Arc::clone(&asked);
+    watched.answers_some(move |request: k51::AlterUserScramCredentialsRequest| {
+        let mechanisms: Vec<i8> = request.upsertions.iter().map(|new| new.mechanism).collect();
+        let code = match mechanisms[..] {
+            [1] => ErrorCode::None,
+            [2] => ErrorCode::ClusterAuthorizationFailed,
+            _ => ErrorCode::DuplicateResource,
+        };
+        heard.lock().unwrap().push(mechanisms);
+        let results = vec![k51::ResponseResult { user: "bob".into(), error_code: code.code(), error_message: None }];
+        Some(k51::AlterUserScramCredentialsResponse { results, ..Default::default() })
+    });
+    let (code, said) = through(&watched, "user create bob --password-stdin", b"one\n");
+    assert!(code == Some(1) && said.contains("'bob' has the new password for SCRAM-SHA-256\n"), "{said}");
+    assert_eq!(*asked.lock().unwrap(), [vec![1, 2], vec![1], vec![2]]);
 }
 
 #[test]

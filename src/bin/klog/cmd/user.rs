@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::exit::Failure;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::report::{Report, list_of, or_dash};
 use crate::session::Session;
 use crate::signals;
 
@@ -59,7 +59,7 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
         let allowed = format!("{} to {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX);
         return Err(Failure::usage(format!("--iterations {iterations}: brokers take {allowed}")).into());
     }
-    let session = Session::open(matches, talk)?;
+    let session = Session::open_current(matches, talk)?;
     let admin = session.client.admin();
     let known = session.wait(known(&admin, user))?;
     match (is_new, known.is_empty()) {
@@ -84,14 +84,43 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
         ScramCredential { mechanism: *mechanism, iterations: iterations.or(before).unwrap_or(ITERATIONS) }
     };
     let credentials: Vec<ScramCredential> = wanted.iter().map(credential).collect();
-    let changes: Vec<CredentialChange<'_>> = credentials.iter().map(|known| CredentialChange::Set(*known, &password)).collect();
-    session.wait(admin.alter_user(user, &changes))?;
+    session.wait(set_all(&admin, user, &credentials, &password, talk))?;
     for left in known.iter().filter(|known| !wanted.contains(&known.mechanism)) {
         talk.warn(format!("by {} '{user}' still logs in with the old password", left.mechanism.name()));
     }
     let mut report = Report::new(talk, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|known| add(&mut report, user, known));
     report.finish()
+}
+
+/// Sets credentials together, or one by one where the brokers take no more. Where it fails, says which password holds now.
+async fn set_all(admin: &Admin, user: &str, credentials: &[ScramCredential], password: &str, talk: Talk) -> Result<(), ClientError> {
+    let set = async |some: &[ScramCredential]| {
+        let changes: Vec<CredentialChange<'_>> = some.iter().map(|known| CredentialChange::Set(*known, password)).collect();
+        let done = admin.alter_user(user, &changes).await;
+        // Who changes their own password and loses the answer cannot even log in to ask again.
+        if done.as_ref().is_err_and(|error| error.is_retriable() || matches!(error, ClientError::Login { .. })) {
+            talk.warn(format!("no answer came: '{user}' may have the new password for {} all the same", mechanisms_of(some)));
+        }
+        done
+    };
+    match set(credentials).await {
+        Err(error) if error.code() == Some(ErrorCode::DuplicateResource) => (),
+        done => return done,
+    }
+    for (done_count, one) in credentials.chunks(1).enumerate() {
+        if let Err(error) = set(one).await {
+            if 0 < done_count {
+                talk.warn(format!("'{user}' has the new password for {}", mechanisms_of(&credentials[..done_count])));
+            }
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+fn mechanisms_of(credentials: &[ScramCredential]) -> String {
+    list_of(credentials.iter().map(|known| known.mechanism))
 }
 
 /// What a user has; nothing where there is no such user.

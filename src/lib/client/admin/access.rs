@@ -61,32 +61,27 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Changes credentials of one user, one after the other, because Apache Kafka takes one change of a user at a time; the first that fails
-    /// ends it. The password itself is never sent.
+    /// Changes credentials of one user, all or none. Apache Kafka takes one change of a user at a time, and answers more with
+    /// DUPLICATE_RESOURCE (KIP-554). The password itself is never sent.
     pub async fn alter_user(&self, user: &str, changes: &[CredentialChange<'_>]) -> Result<(), ClientError> {
-        for change in changes {
-            self.alter_credential(user, change).await?;
-        }
-        Ok(())
-    }
-
-    async fn alter_credential(&self, user: &str, change: &CredentialChange<'_>) -> Result<(), ClientError> {
         let mut request = AlterUserScramCredentialsRequest::default();
-        match change {
-            CredentialChange::Delete(mechanism) => {
-                request.deletions.push(RequestDeletion { name: user.to_owned(), mechanism: mechanism.number() });
-            }
-            CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
-                let mut salt = [0; 24];
-                getrandom::fill(&mut salt).expect("the system always has randomness");
-                let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
-                request.upsertions.push(RequestUpsertion {
-                    name: user.to_owned(),
-                    mechanism: mechanism.number(),
-                    iterations: *iterations,
-                    salt: Bytes::copy_from_slice(&salt),
-                    salted_password: salted.into(),
-                });
+        for change in changes {
+            match change {
+                CredentialChange::Delete(mechanism) => {
+                    request.deletions.push(RequestDeletion { name: user.to_owned(), mechanism: mechanism.number() });
+                }
+                CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
+                    let mut salt = [0; 24];
+                    getrandom::fill(&mut salt).expect("the system always has randomness");
+                    let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
+                    request.upsertions.push(RequestUpsertion {
+                        name: user.to_owned(),
+                        mechanism: mechanism.number(),
+                        iterations: *iterations,
+                        salt: Bytes::copy_from_slice(&salt),
+                        salted_password: salted.into(),
+                    });
+                }
             }
         }
         let response = self.to_controller(&request, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
