@@ -302,6 +302,15 @@ async fn a_node_that_was_away_elects_with_a_voter_that_it_never_heard_of() {
     nodes.stop_all().await;
 }
 
+/// So it is where all nodes get the same settings, and one that came later has taken a voter's place.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_finds_a_controller_that_its_settings_do_not_name() {
+    let mut nodes = Nodes::start(3, &[]).await;
+    nodes.open_without(4, nodes.controller().await).await;
+    create(&nodes, 4, "t", 2).await;
+    nodes.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_without_a_leader_is_described_without_an_error() {
     let mut nodes = Nodes::start(3, &[]).await;

@@ -165,6 +165,14 @@ impl Nodes {
         self.voters = known;
     }
 
+    /// Starts a new node whose settings name all voters but that one.
+    pub async fn open_without(&mut self, number: i32, unnamed: i32) {
+        let known = self.voters.clone();
+        self.voters.remove(&id(unnamed));
+        self.open(number).await;
+        self.voters = known;
+    }
+
     /// Starts a node on its folder as one that knows of no others.
     pub async fn open_alone(&mut self, number: i32) {
         let config = ServerConfig { cluster: None, ..self.config(number, "127.0.0.1:0".to_owned(), String::new()) };

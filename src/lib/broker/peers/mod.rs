@@ -64,6 +64,7 @@ pub struct Peers {
     address: Option<String>,
     cluster: watch::Sender<Uuid>,
     callers: watch::Sender<Vec<Calling>>,
+    referred: watch::Sender<Option<(BrokerId, String)>>,
     known: Mutex<BTreeMap<BrokerId, Known>>,
     links: Mutex<BTreeMap<(BrokerId, Lane), Arc<Link>>>,
     reach: watch::Sender<Reach>,
@@ -101,6 +102,7 @@ impl Peers {
             address,
             cluster: watch::channel(Uuid::ZERO).0,
             callers: watch::channel(Vec::new()).0,
+            referred: watch::channel(None).0,
             known: Mutex::default(),
             links: Mutex::default(),
             reach: watch::channel(Reach::default()).0,
@@ -138,6 +140,23 @@ impl Peers {
     /// log that would tell it from that one alone.
     pub fn callers(&self) -> watch::Receiver<Vec<Calling>> {
         self.callers.subscribe()
+    }
+
+    /// The last controller to which another node has referred this one, and where that listens. A new node may know of no other way to it: those
+    /// that its settings name need not be the voters any more.
+    pub fn referred(&self) -> watch::Receiver<Option<(BrokerId, String)>> {
+        self.referred.subscribe()
+    }
+
+    /// Notes what [`Peers::referred`] gives.
+    pub fn refer(&self, to: BrokerId, address: &str) {
+        let referred = Some((to, address.to_owned()));
+        self.referred.send_if_modified(|known| std::mem::replace(known, referred.clone()) != referred);
+    }
+
+    /// Where a node is called, if it is known.
+    pub fn called_at(&self, id: BrokerId) -> Option<String> {
+        self.known().get(&id).map(|known| known.moved_to.as_ref().unwrap_or(&known.address).clone())
     }
 
     /// Counts a node among the [`Peers::callers`] for as long as its connection is served.
@@ -225,8 +244,7 @@ impl Peers {
         if let Some(connection) = open.as_ref().filter(|connection| !connection.has_ended()) {
             return Ok(connection.clone());
         }
-        let address = self.known().get(&to).map(|known| known.moved_to.as_ref().unwrap_or(&known.address).clone());
-        let address = address.ok_or(PeerError::NoAddress(to))?;
+        let address = self.called_at(to).ok_or(PeerError::NoAddress(to))?;
         let connection = Arc::new(self.dial(&address, to, lane, DIAL_MAX).await?);
         *open = Some(connection.clone());
         Ok(connection)

@@ -148,8 +148,8 @@ impl Node {
         members.voters.contains(&self.id()) || members.learners.contains(&self.id())
     }
 
-    /// A node that is no member of the quorum yet hears of no leader: one of those that it knows is it. So it is with one that was struck off while
-    /// it was away, and with one that follows and is at another address than before, whatever their own logs say.
+    /// A node that is no member of the quorum yet hears of no leader: one of those that it knows is it, or refers it there. So it is with one that
+    /// was struck off while it was away, and with one that follows and is at another address than before, whatever their own logs say.
     async fn ask_anybody(&self, command: &Command, request: &ControlRequest) -> Result<Done, ControlError> {
         for peer in self.peers.ids() {
             if let Ok(done) = self.ask_there(peer, command, request).await {
@@ -176,7 +176,12 @@ impl Node {
                 Ok(Done { reply, index: 0 })
             }
             LATER => Err(ControlError::Busy),
-            _ => Err(ControlError::NotController),
+            _ => {
+                if let Some((leader, address)) = BrokerId::new(response.leader).zip(response.leader_address) {
+                    self.peers.refer(leader, &address);
+                }
+                Err(ControlError::NotController)
+            }
         }
     }
 
@@ -419,9 +424,8 @@ fn wish(node: &Node, peer: BrokerId, request: ControlRequest) -> Option<Wish> {
 
 /// Answers another node; nothing where what it sent is not to be answered.
 pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRequest) -> Option<ControlResponse> {
-    let leader = || node.controller().map_or(-1, BrokerId::get);
     if request.who_leads {
-        return Some(ControlResponse { leader: leader(), ..done(0) });
+        return Some(ControlResponse { leader: node.controller().map_or(-1, BrokerId::get), ..done(0) });
     }
     let answered = match wish(node, peer, request)? {
         Wish::Beat(beat) => node.beat_here(beat).await.map(|answer| match answer {
@@ -435,7 +439,9 @@ pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRe
             ControlError::NotController | ControlError::Lost | ControlError::Stopping => NOT_CONTROLLER,
             ControlError::Busy | ControlError::TimedOut | ControlError::TooLarge(_) => LATER,
         };
-        ControlResponse { outcome, leader: leader(), ..ControlResponse::default() }
+        let leader = node.controller();
+        let leader_address = leader.and_then(|leader| node.peers.called_at(leader));
+        ControlResponse { outcome, leader: leader.map_or(-1, BrokerId::get), leader_address, ..ControlResponse::default() }
     }))
 }
 

@@ -254,15 +254,17 @@ pub async fn follow_reach(node: Arc<Node>) {
     }
 }
 
-/// Keeps a connection to each node that the settings or the image speak of, or that keeps one to this node.
+/// Keeps a connection to each node that the settings or the image speak of, that keeps one to this node, or to which this one was referred
+/// for its registration.
 pub async fn follow_members(node: Arc<Node>) {
-    let (mut seen, mut callers) = (node.metadata.watch(), node.peers.callers());
+    let (mut seen, mut callers, mut referred) = (node.metadata.watch(), node.peers.callers(), node.peers.referred());
     let mut watched = tokio::task::JoinSet::new();
     loop {
         let image = seen.borrow_and_update().image.clone();
         let registered = image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
         // Later ones win. What a caller says must not: it may be a second process with the number of one that runs, and would be taken for that.
-        let mut addresses: BTreeMap<_, _> = callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())).collect();
+        let mut addresses = BTreeMap::from_iter(referred.borrow_and_update().clone().filter(|_| node.quorum.life().is_none()));
+        addresses.extend(callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())));
         addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
         addresses.extend(node.config.cluster.iter().flat_map(|cluster| cluster.voters.clone()));
         drop(image);
@@ -284,6 +286,7 @@ pub async fn follow_members(node: Arc<Node>) {
         tokio::select! {
             changed = seen.changed() => if changed.is_err() { return },
             _ = callers.changed() => (),
+            _ = referred.changed() => (),
             Some(ended) = watched.join_next() => if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
                 std::panic::resume_unwind(panic);
             },

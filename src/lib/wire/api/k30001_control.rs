@@ -62,6 +62,7 @@ message! {
         error_code: i16 => 0..,
         altered: Vec<PartitionAnswer> => 0..,
         producer_id: i64 => 0..; default -1,
+        leader_address: Option<String> => 0..; tag 0; null 0..,
     }
     /// The state of a partition after a wish, or why it was not granted (a code of Kafka's).
     PartitionAnswer {
@@ -73,7 +74,7 @@ message! {
 
 /// It is done, as the other fields say; `index` is what the asker must have applied before it acts on it.
 pub const DONE: i8 = 0;
-/// The node asked is not the controller; `leader` may be.
+/// The node asked is not the controller; `leader` may be, which listens at `leader_address`.
 pub const NOT_CONTROLLER: i8 = 1;
 /// The asker is not registered under that epoch: it has to register again.
 pub const STALE: i8 = 2;
