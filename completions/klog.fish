@@ -61,7 +61,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l listen -d 'Where cli
 complete -c klog -n "__fish_klog_using_subcommand serve" -l advertise -d 'The address told to clients [default: the one each client reached, in a cluster that of --listen]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l internal-listen -d 'Where the other nodes of its cluster connect' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l peers -d 'The 1, 3 or 5 nodes that elect the controller, and where each listens for other nodes' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Make this user if there is none of that name; the password is KLOG_NEW_PASSWORD, or asked for' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Make this user if there is none at all, and let them do everything (on every node); the password is KLOG_NEW_PASSWORD, or asked for' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Where the data is kept [default: ./klog-data]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics (Prometheus), /healthz and /readyz here [default: nowhere]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r

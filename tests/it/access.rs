@@ -1,5 +1,6 @@
 //! Users and quotas, as clients set and see them, and what they are good for; `klog user` and `klog quota`.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
@@ -272,6 +273,67 @@ fn clients_log_in() {
     raw.send_frame(b"\0admin\0one").unwrap();
     assert_eq!(raw.read_frame().unwrap().unwrap().len(), 0);
     assert_eq!(create(&mut raw, "u", 1).0, ErrorCode::None);
+}
+
+/// A node with the users `admin` and `alice`, whose logins hold for so long.
+fn with_logins_of(lifetime_ms: u32, data: &Path) -> Node {
+    let mut node = Node::open(data, &[]);
+    for user in ["admin", "alice"] {
+        ok(&node, &["user", "create", user, "--password-stdin"], b"s3cret\n");
+    }
+    node.stop();
+    Node::open(data, &["--set", "sasl.enabled.mechanisms=PLAIN", "--set", &format!("connections.max.reauth.ms={lifetime_ms}")])
+}
+
+/// What a login comes to, and for how many milliseconds it holds.
+fn log_in(raw: &mut Raw, user: &str) -> (ErrorCode, i64) {
+    assert_eq!(raw.call(1, &SaslHandshakeRequest { mechanism: "PLAIN".into() }).error_code, 0);
+    let answer = raw.call(1, &SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0s3cret").into() });
+    (answer.error_code.into(), answer.session_lifetime_ms)
+}
+
+#[test]
+fn a_login_is_renewed_by_its_user_for_as_long_as_there_is_that() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = with_logins_of(600_000, &folder.path().join("data"));
+    let [mut admin, mut alice, mut other] = [(); 3].map(|()| Raw::connect(node.address()).unwrap());
+    for topic in ["t", "u"] {
+        assert_eq!(log_in(&mut alice, "alice"), (ErrorCode::None, 600_000));
+        assert_eq!(create(&mut alice, topic, 1).0, ErrorCode::None);
+    }
+    assert_eq!(log_in(&mut other, "alice").0, ErrorCode::None);
+    assert_eq!(log_in(&mut other, "admin").0, ErrorCode::SaslAuthenticationFailed);
+    log_in(&mut admin, "admin");
+    let deletions = [1, 2].map(|mechanism| RequestDeletion { name: "alice".into(), mechanism }).to_vec();
+    admin.call(0, &AlterUserScramCredentialsRequest { deletions, ..AlterUserScramCredentialsRequest::default() });
+    assert_eq!(log_in(&mut alice, "alice").0, ErrorCode::SaslAuthenticationFailed);
+    assert!(alice.read_frame().unwrap().is_none() && other.read_frame().unwrap().is_none());
+}
+
+#[test]
+fn a_login_that_is_not_renewed_runs_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = with_logins_of(50, &folder.path().join("data"));
+    let mut raw = Raw::connect(node.address()).unwrap();
+    assert_eq!(log_in(&mut raw, "alice"), (ErrorCode::None, 50));
+    until("it is sent away", LONG, || {
+        raw.send(4, &k03::MetadataRequest::default()).unwrap();
+        raw.read_frame().unwrap().is_none().then_some(())
+    });
+    node.has_said("its login has run out");
+}
+
+#[test]
+fn a_first_user_who_was_deleted_does_not_come_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Node::open_with(&folder.path().join("data"), &["--first-user", "admin"], ("KLOG_NEW_PASSWORD", "s3cret"));
+    let mut node = open();
+    ok(&node, &["user", "create", "alice", "--mechanism", "SCRAM-SHA-256", "--password-stdin"], b"hers\n");
+    ok(&node, &["user", "delete", "admin", "-y"], b"");
+    node.stop();
+    let node = open();
+    check(&node, &["user", "list", "--no-headers"], "alice\tSCRAM-SHA-256\t4096\n");
+    node.has_said("user 'admin' is not made");
 }
 
 #[test]

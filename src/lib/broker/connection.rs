@@ -111,6 +111,7 @@ pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, caller: Calle
 
 async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
     let mut connection = Connection {
+        login_ends: login::runs_out_at(&cx.node).filter(|_| matches!(way, Way::Client)),
         cx: Arc::new(cx),
         line,
         way,
@@ -149,6 +150,8 @@ struct Connection {
     cx: Arc<Context>,
     line: Line,
     way: Way,
+    /// From when on the client gets nothing more, unless it logs in again.
+    login_ends: Option<Instant>,
     inbox: BytesMut,
     read_bytes: usize,
     /// What the frame that begins the inbox has of the node's memory for requests.
@@ -204,6 +207,8 @@ impl From<Absent> for End {
 
 /// How a Produce request begins: with the number of its key.
 const PRODUCE: [u8; 2] = [0, 0];
+/// How a login does.
+const SASL_HANDSHAKE: [u8; 2] = [0, 17];
 
 /// The outcome, where it is there at once.
 async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
@@ -352,6 +357,10 @@ impl Connection {
 
     /// Serves one request. Where it has to wait, answers to earlier requests go out first.
     async fn answer(&mut self, frame: Bytes) -> Result<(), End> {
+        if self.login_ends.is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || ends <= Instant::now()) {
+            // Few connections ever get here: the others shall not hold room for it.
+            return Box::pin(self.renew_login(frame)).await;
+        }
         let is_produce = frame.starts_with(&PRODUCE);
         self.answer_all_but(if is_produce { WAITING_MAX - 1 } else { 0 }).await?;
         self.turn.more = is_produce && self.produce_follows();
@@ -380,6 +389,19 @@ impl Connection {
                 }
             }
         }
+    }
+
+    /// Answers what was asked before; then the client logs in again, or is sent away.
+    async fn renew_login(&mut self, frame: Bytes) -> Result<(), End> {
+        self.let_go().await?;
+        self.answer_all_but(0).await?;
+        if !frame.starts_with(&SASL_HANDSHAKE) {
+            return Err(dispatch::send_away(&self.cx, Unwelcome::LoginOver).into());
+        }
+        self.flush().await?;
+        login::renew(&self.cx, &mut self.line, &mut self.inbox, frame).await?;
+        self.login_ends = login::runs_out_at(&self.cx.node);
+        Ok(())
     }
 
     /// Serves one request while the answers to others wait.

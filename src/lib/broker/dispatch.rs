@@ -300,11 +300,6 @@ fn begin_any(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut 
     })
 }
 
-/// Has the controller answer a frame of the node's own, as it would answer a client's.
-pub async fn ask_controller(cx: Context, frame: Bytes) -> Result<Answers, Close> {
-    forward::serve(Arc::new(cx), frame).await
-}
-
 fn begin_free(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut Turn) -> Result<Begun, Close> {
     let request_bytes = frame.len();
     let mut body = if cx.inside { Reader::new(frame) } else { Reader::of_client(frame) };

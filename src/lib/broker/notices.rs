@@ -64,6 +64,8 @@ pub(super) enum Notice {
     Coordinator { folder: PathBuf, why: String },
     #[error("{0}; the certificates from before serve on")]
     Renewal(io::Error),
+    #[error("user '{0}' is not made, for the cluster has other users: klog user create makes more")]
+    NotFirst(String),
     #[error("a client was sent away, and more of its kind will be without a word: {0}")]
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
@@ -113,6 +115,8 @@ pub(super) enum Unwelcome {
     NoUser,
     #[error("it does not log in, and needs security.protocol=SASL_PLAINTEXT or SASL_SSL")]
     NoLogin,
+    #[error("its login has run out (connections.max.reauth.ms), and it did not log in again")]
+    LoginOver,
     #[error("it does not speak Kafka's protocol, or its request is larger than socket.request.max.bytes")]
     TooLong,
     #[error("its address has as many connections as it may have (max.connections.per.ip)")]

@@ -22,7 +22,6 @@ use crate::types::BrokerId;
 use super::background;
 use super::connection::accept::{Connections, accept};
 use super::connection::login::{self, FirstUser};
-use super::context::Context;
 use super::groups;
 use super::metadata::MetadataError;
 use super::monitor::{self, Meter};
@@ -249,7 +248,7 @@ impl Server {
             why = node.quorum.failed() => return Err(StartError::Failed(why)),
         }
         check_somebody_may(&node)?;
-        login::first_user(&node, Context { inside: true, ..Context::of_client(node.clone(), address.ip(), address) }).await?;
+        login::first_user(&node).await?;
         tasks.spawn(quorum::beats(node.clone()));
         tasks.spawn(background::housekeeping(node.clone()));
         tasks.spawn(background::flush_closed(node.clone()));

@@ -40,6 +40,8 @@ pub struct BrokerConfig {
     pub queued_request_bytes_max: Option<usize>,
     /// When an idle connection is closed.
     pub connections_idle_ms_max: Option<u64>,
+    /// `connections.max.reauth.ms`; `None` where a login holds as long as its connection.
+    pub connections_reauth_ms_max: Option<u64>,
     /// Connections of clients at most.
     pub connections_max: usize,
     /// Those from one address at most, unless it is named in `connections_per_address`.
@@ -278,6 +280,7 @@ impl BrokerConfig {
             socket_request_bytes_max: count("socket.request.max.bytes"),
             queued_request_bytes_max: Some(count("queued.max.request.bytes")).filter(|bytes_max| 0 < *bytes_max),
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
+            connections_reauth_ms_max: u64::try_from(number("connections.max.reauth.ms")).ok().filter(|ms| *ms != 0),
             connections_max: count("max.connections"),
             connections_per_address_max: count("max.connections.per.ip"),
             connections_per_address: match value("max.connections.per.ip.overrides") {

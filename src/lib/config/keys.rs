@@ -162,6 +162,7 @@ pub static KEYS: &[Key] = table! {
     Broker "compression.type" Text = "producer", CODECS, live; "The default of compression.type."
     Broker "compression.zstd.level" Int = "3", Rule::Between(-131_072, 22), live; "The default of compression.zstd.level."
     Broker "connections.max.idle.ms" Long = "600000", ANY, fixed; "After which time an idle connection is closed, in milliseconds; below zero never."
+    Broker "connections.max.reauth.ms" Long = "0", ANY, fixed; "For how many milliseconds a login holds; a client logs in again over the same connection, or its next request ends that (KIP-368). 0: for ever."
     Broker "controlled.shutdown.enable" Boolean = "true", ANY, fixed; "Whether a node hands over its partitions before it stops. klog's always do."
     Broker "controller.listener.names" List = null, ANY, fixed; "Which of the listeners are not for clients. The first is where other nodes connect; a node that is alone opens none."
     Broker "controller.quorum.bootstrap.servers" List = "", ANY, fixed; "Where the controllers are. klog needs their ids too (controller.quorum.voters), unless this names the node itself alone."

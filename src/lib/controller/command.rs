@@ -85,6 +85,8 @@ pub enum Command {
         /// Whether another controller may have done it already: a credential that is to go need not be there then.
         is_sent_again: bool,
     },
+    /// These credentials are set if the cluster has none at all. Every node that is started with a first user may ask it.
+    MakeFirstUser(Vec<CredentialChange>),
     /// Clients get other quotas (KIP-546).
     AlterQuotas {
         /// What changes.

@@ -86,6 +86,10 @@ pub fn decide(image: &ClusterImage, command: &Command, rules: &mut Rules<'_>) ->
         Command::AlterCredentials { changes, is_sent_again } => {
             Reply::CredentialsAltered(access::credentials(image, changes, *is_sent_again, &mut records))
         }
+        Command::MakeFirstUser(changes) => {
+            let changes = if image.access().credentials.is_empty() { &changes[..] } else { &[] };
+            Reply::CredentialsAltered(access::credentials(image, changes, false, &mut records))
+        }
         Command::AlterQuotas { changes, .. } => {
             access::quotas(image, changes, &mut records);
             Reply::QuotasAltered
@@ -121,6 +125,7 @@ fn is_validation(command: &Command) -> bool {
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds
         | Command::AlterCredentials { .. }
+        | Command::MakeFirstUser(_)
         | Command::CreateAcls(_)
         | Command::DeleteAcls(_) => false,
     }

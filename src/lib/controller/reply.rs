@@ -40,7 +40,7 @@ pub enum Reply {
         /// The first id.
         first: ProducerId,
     },
-    /// To AlterCredentials: each user once.
+    /// To AlterCredentials and MakeFirstUser: each user once.
     CredentialsAltered(Vec<(String, Result<(), CredentialRefusal>)>),
     /// To AlterQuotas: all of them are done.
     QuotasAltered,

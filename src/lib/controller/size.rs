@@ -26,7 +26,7 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
     match command {
         Command::CreateTopics { topics, .. } => check(topics, topic_len),
         Command::AlterConfigs { changes, .. } => check(changes, config_len),
-        Command::AlterCredentials { changes, .. } => check(changes, credential_len),
+        Command::AlterCredentials { changes, .. } | Command::MakeFirstUser(changes) => check(changes, credential_len),
         Command::AlterQuotas { changes, .. } => check(changes, quota_len),
         Command::CreateAcls(acls) => check(acls, acl_len),
         // These change no more than there is, or have a limit of their own.

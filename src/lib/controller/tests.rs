@@ -279,6 +279,7 @@ impl Bench {
             verb @ ("credentials" | "credentials-again") => {
                 Command::AlterCredentials { changes: items(rest).map(credential).collect(), is_sent_again: verb != "credentials" }
             }
+            "first-user" => Command::MakeFirstUser(items(rest).map(credential).collect()),
             "quotas" => Command::AlterQuotas { changes: items(rest).map(quotas).collect(), validate_only },
             "acls" => Command::CreateAcls(items(rest).map(|words| Acl::of_words(&words.join(" "))).collect()),
             "no-acls" => Command::DeleteAcls(items(rest).map(acl_filter).collect()),

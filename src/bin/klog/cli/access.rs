@@ -50,7 +50,8 @@ pub const USER: Verb = Verb {
         Verb {
             name: "delete",
             about: "Remove users, or one of their credentials",
-            more: "",
+            more: "Their rules (klog acl) and quotas stay. So do connections over which they have logged in, until these have to log in again, \
+                   which brokers ask for where connections.max.reauth.ms is set.",
             examples: &[("klog user delete alice --dry-run", "what would be taken away")],
             flags: &[plains("user", "USER", "Users").required(), MECHANISM, YES, DRY],
             verbs: &[],

@@ -38,7 +38,11 @@ pub const VERB: Verb = Verb {
         one("advertise", "HOST:PORT", "The address told to clients [default: the one each client reached, in a cluster that of --listen]"),
         one("internal-listen", "HOST:PORT", "Where the other nodes of its cluster connect"),
         one("peers", "ID@HOST:PORT,…", "The 1, 3 or 5 nodes that elect the controller, and where each listens for other nodes"),
-        one("first-user", "NAME", "Make this user if there is none of that name; the password is KLOG_NEW_PASSWORD, or asked for"),
+        one(
+            "first-user",
+            "NAME",
+            "Make this user if there is none at all, and let them do everything (on every node); the password is KLOG_NEW_PASSWORD, or asked for",
+        ),
         one("data", "DIR", "Where the data is kept [default: ./klog-data]").live(Live::Folders),
         one("http", "HOST:PORT", "Serve /metrics (Prometheus), /healthz and /readyz here [default: nowhere]"),
     ],

@@ -1,5 +1,5 @@
 //! The client listener's door, where clients have to log in (`sasl.enabled.mechanisms`): until they have, they may ask for versions and
-//! log in, nothing else. Owns the conversation up to there; must never know how a password is proven.
+//! log in, nothing else. Owns the conversation up to there, and each that renews a login; must never know how a password is proven.
 
 use std::io;
 use std::sync::Arc;
@@ -8,21 +8,22 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
+use tokio::time::Instant;
 
 use crate::access::{Login, LoginStep, Mechanism, Password, SaslMechanism, ScramError};
+use crate::controller::{Command, CredentialChange, SaltedPassword};
 use crate::types::limits;
 use crate::wire::api::ApiKey;
 use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestUpsertion};
 use crate::wire::codec::{Reader, Wire};
 use crate::wire::error::ErrorCode;
-use crate::wire::header::{RequestHeader, decode_response, encode_request};
+use crate::wire::header::RequestHeader;
 
 use super::super::context::Context;
 use super::super::dispatch::{self, Begun, Close, send_away};
 use super::super::node::Node;
-use super::super::notices::Unwelcome;
+use super::super::notices::{Notice, Unwelcome};
 use super::super::server::StartError;
 use super::line::{Line, overlong};
 use super::outbox::{Outbox, Sent};
@@ -33,7 +34,7 @@ const LOGIN_MAX: Duration = Duration::from_secs(60);
 /// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
 const FAILED_REST: Duration = Duration::from_millis(100);
 
-/// Who is there when a node starts for the first time.
+/// Who is made at a start where the cluster has no user yet.
 #[derive(Clone, Debug)]
 pub struct FirstUser {
     /// The name.
@@ -44,15 +45,36 @@ pub struct FirstUser {
 
 /// Lets a client log in; `None` where it does not, and the connection is to end.
 pub async fn admit(cx: Context, line: &mut Line) -> Option<Context> {
-    let visitor = Visitor { cx: Arc::new(Context { is_at_door: true, ..cx }), line, outbox: Outbox::default(), chosen: None };
-    tokio::time::timeout(LOGIN_MAX, visitor.log_in()).await.ok()?.ok()
+    let user = visit(&cx, line, &mut BytesMut::new(), None).await.ok()?;
+    Some(Context { user: user.into(), ..cx })
+}
+
+/// Lets a client whose login runs out log in again, as the user that it is (KIP-368). `handshake` is its first frame for that, and `inbox`
+/// what has come since.
+pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshake: Bytes) -> Result<(), Close> {
+    visit(cx, line, inbox, Some(handshake)).await.map(drop)
+}
+
+/// When a login runs out that is made now; `None` where logins hold as long as their connections.
+pub fn runs_out_at(node: &Node) -> Option<Instant> {
+    let lifetime_ms = node.settings().connections_reauth_ms_max.filter(|_| !node.sasl.is_empty())?;
+    Instant::now().checked_add(Duration::from_millis(lifetime_ms))
+}
+
+async fn visit(cx: &Context, line: &mut Line, inbox: &mut BytesMut, renewal: Option<Bytes>) -> Result<String, Close> {
+    let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
+    let visitor = Visitor { cx, line, inbox, outbox: Outbox::default(), chosen: None, is_known: renewal.is_some() };
+    tokio::time::timeout(LOGIN_MAX, visitor.log_in(renewal)).await.map_err(|_| Close)?
 }
 
 struct Visitor<'a> {
     cx: Arc<Context>,
     line: &'a mut Line,
+    inbox: &'a mut BytesMut,
     outbox: Outbox,
     chosen: Option<Chosen>,
+    /// Whether it has logged in before over this connection.
+    is_known: bool,
 }
 
 /// How a client logs in.
@@ -70,15 +92,19 @@ impl From<io::Error> for Close {
 }
 
 impl Visitor<'_> {
-    async fn log_in(mut self) -> Result<Context, Close> {
+    /// Gives who the client is. `first` is a frame of it that has come already.
+    async fn log_in(mut self, mut first: Option<Bytes>) -> Result<String, Close> {
         for _ in 0..limits::LOGIN_MESSAGES_MAX {
-            let frame = self.receive().await?;
+            let frame = match first.take() {
+                Some(frame) => frame,
+                None => self.receive().await?,
+            };
             let user = match self.chosen.take() {
                 Some(chosen) if chosen.bare => self.bare(chosen, &frame).await?,
                 chosen => self.request(chosen, frame).await?,
             };
             if let Some(user) = user {
-                return Ok(Context { user: user.into(), is_at_door: false, ..Context::clone(&self.cx) });
+                return Ok(user);
             }
         }
         Err(send_away(&self.cx, Unwelcome::NoLogin))
@@ -121,7 +147,11 @@ impl Visitor<'_> {
                 let stepped = self.step(chosen, &request.auth_bytes).await;
                 let failed = stepped.is_err();
                 let (user, response) = match stepped {
-                    Ok((user, auth_bytes)) => (user, SaslAuthenticateResponse { auth_bytes, ..SaslAuthenticateResponse::default() }),
+                    Ok((user, auth_bytes)) => {
+                        let lifetime_ms = user.as_ref().and(self.cx.node.settings().connections_reauth_ms_max);
+                        let session_lifetime_ms = lifetime_ms.map_or(0, u64::cast_signed);
+                        (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
+                    }
                     Err(_) => {
                         tokio::time::sleep(FAILED_REST).await;
                         let text = format!(
@@ -160,6 +190,9 @@ impl Visitor<'_> {
                 self.chosen = Some(Chosen { login, ..chosen });
                 Ok((None, answer.into()))
             }
+            LoginStep::Proven(user, _) | LoginStep::Claimed(user, _) if self.is_known && *user != *self.cx.user => {
+                Err(ScramError::Password)
+            }
             LoginStep::Proven(user, answer) => Ok((Some(user), answer.into())),
             LoginStep::Claimed(user, password) => {
                 // Who has changed the password for one mechanism means it: the one before is to let nobody in here.
@@ -194,17 +227,17 @@ impl Visitor<'_> {
     }
 
     async fn read(&mut self, bytes_len: usize) -> io::Result<Bytes> {
-        let mut read = BytesMut::with_capacity(bytes_len);
-        while read.len() < bytes_len {
-            let missing = bytes_len - read.len();
-            match self.line.receive(&mut read, missing) {
+        while self.inbox.len() < bytes_len {
+            let missing = bytes_len - self.inbox.len();
+            self.inbox.reserve(missing);
+            match self.line.receive(self.inbox, missing) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => (),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.line.socket().readable().await?,
                 Err(error) => return Err(error),
             }
         }
-        Ok(read.freeze())
+        Ok(self.inbox.split_to(bytes_len).freeze())
     }
 }
 
@@ -214,32 +247,27 @@ fn nonce() -> String {
     STANDARD.encode(bytes)
 }
 
-/// Makes the first user, if it is not there. A cluster in which everybody has to log in and nobody can would be of no use.
-pub async fn first_user(node: &Arc<Node>, cx: Context) -> Result<(), StartError> {
-    let image = node.image();
-    let known = &image.access().credentials;
-    let Some(first) = &node.config.first_user else {
-        return if node.sasl.is_empty() || !known.is_empty() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
+/// Makes the first user, if the cluster has no user at all: one in which everybody has to log in and nobody can would be of no use. The name
+/// and its password tend to stay in a service's definition, and must not bring back a user who was deleted since.
+pub async fn first_user(node: &Arc<Node>) -> Result<(), StartError> {
+    let has_users = || !node.image().access().credentials.is_empty();
+    let Some(FirstUser { name, password }) = &node.config.first_user else {
+        return if node.sasl.is_empty() || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
     };
-    if known.contains_key(&first.name) {
-        return Ok(());
+    let failed = |why: String| StartError::Failed(format!("user '{name:.255}' cannot be made: {why}"));
+    if name.is_empty() || limits::TEXT_BYTES_MAX < name.len() {
+        return Err(failed(format!("a name has 1 to {} bytes", limits::TEXT_BYTES_MAX)));
     }
-    let upsertion = |mechanism: Mechanism| {
+    let change = |mechanism: Mechanism| {
         let (salt, iterations) = (nonce().into_bytes(), Mechanism::ITERATIONS_MIN);
-        let salted = mechanism.salted(first.password.reveal(), &salt, iterations.unsigned_abs());
-        let (salt, salted_password) = (salt.into(), salted.into());
-        RequestUpsertion { name: first.name.clone(), mechanism: mechanism.number(), iterations, salt, salted_password }
+        let salted = mechanism.salted(password.reveal(), &salt, iterations.unsigned_abs());
+        CredentialChange { user: name.clone(), mechanism: Some(mechanism), password: Some(SaltedPassword { salt, salted, iterations }) }
     };
-    let upsertions = Mechanism::ALL.map(upsertion).to_vec();
-    let request = AlterUserScramCredentialsRequest { upsertions, ..AlterUserScramCredentialsRequest::default() };
-    let header = RequestHeader { key: ApiKey::AlterUserScramCredentials.number(), version: 0, correlation_id: 0, client_id: None };
-    let frame = Bytes::from(encode_request(&header, &request).bytes);
-    let failed = |why: String| StartError::Failed(format!("user '{}' cannot be made: {why}", first.name));
-    let answers = dispatch::ask_controller(cx, frame).await.map_err(|Close| failed("the controller did not answer".to_owned()))?;
-    let response =
-        decode_response::<AlterUserScramCredentialsRequest>(0, answers.into_frame()).map_err(|error| failed(error.to_string()))?;
-    match response.1.results.into_iter().find(|result| result.error_code != 0) {
-        None => Ok(()),
-        Some(result) => Err(failed(result.error_message.unwrap_or_default())),
+    if !has_users() {
+        node.control(Command::MakeFirstUser(Mechanism::ALL.map(change).to_vec())).await.map_err(|error| failed(error.to_string()))?;
     }
+    if !node.image().access().credentials.contains_key(name) {
+        node.partitions.notices().add(&Notice::NotFirst(name.clone()));
+    }
+    Ok(())
 }

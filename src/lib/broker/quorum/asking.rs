@@ -7,14 +7,16 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::access::Mechanism;
 use crate::client::peer::Lane;
 use crate::controller::{
-    BrokerLife, Command, Ineligibility, IsrAnswer, IsrChange, Logs, NewTopic, Refusal, Registration, Reply, TooLarge, check_size,
+    BrokerLife, Command, CredentialChange, Ineligibility, IsrAnswer, IsrChange, Logs, NewTopic, Refusal, Registration, Reply,
+    SaltedPassword, TooLarge, check_size,
 };
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::api::k30001_control::{
-    Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, Heartbeat, IsrMember, LATER, NOT_CONTROLLER,
-    PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
+    Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, FirstCredential, Heartbeat, IsrMember, LATER,
+    NOT_CONTROLLER, PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
 };
 use crate::wire::error::ErrorCode;
 
@@ -56,7 +58,7 @@ pub enum ControlError {
 
 impl Node {
     /// Asks the controller of the cluster something. Once this returns, it is committed and this node shows it. What a broker asks on its own
-    /// behalf (registration, ISR changes, producer ids) goes to the controller wherever that is and is asked again until half a minute is
+    /// behalf (registration, ISR changes, producer ids, the first user) goes to the controller wherever that is and is asked again until half a minute is
     /// over, which does no harm if it was carried out already. What clients ask is decided here or not at all: their requests are
     /// forwarded whole.
     pub async fn control(self: &Arc<Self>, command: Command) -> Result<Reply, ControlError> {
@@ -230,6 +232,10 @@ impl Node {
             // Who makes topics on demand looks at the image for what came of it.
             return Some(Reply::Created(Vec::new()));
         }
+        if let Command::MakeFirstUser(_) = command {
+            // So does who makes the first user.
+            return Some(Reply::CredentialsAltered(Vec::new()));
+        }
         let Command::AlterPartitions { from, changes } = command else { return None };
         let answers = response.altered.iter().filter_map(|answer| self.isr_answer(from.broker, changes, answer));
         Some(Reply::IsrAnswered(match ErrorCode::from(response.error_code) {
@@ -283,6 +289,9 @@ fn to_request(command: &Command) -> Option<ControlRequest> {
             let changes = changes.iter().map(change_to_wire).collect();
             let alter = AlterPartitions { from: from.broker.get(), epoch: from.epoch.get(), changes };
             Some(ControlRequest { alter: Some(alter), ..empty })
+        }
+        Command::MakeFirstUser(changes) => {
+            Some(ControlRequest { first_user: changes.iter().filter_map(credential_to_wire).collect(), ..empty })
         }
         Command::UnfenceBroker(_)
         | Command::FenceBroker(_)
@@ -342,6 +351,17 @@ fn change_to_wire(change: &IsrChange) -> PartitionChange {
         partition_epoch: change.partition_epoch,
         isr: change.isr.iter().map(|member| IsrMember { broker: member.broker.get(), epoch: member.epoch.get() }).collect(),
     }
+}
+
+fn credential_to_wire(change: &CredentialChange) -> Option<FirstCredential> {
+    let SaltedPassword { salt, salted, iterations } = change.password.clone()?;
+    let (user, mechanism) = (change.user.clone(), change.mechanism?.number());
+    Some(FirstCredential { user, mechanism, iterations, salt: salt.into(), salted: salted.into() })
+}
+
+fn credential_of(FirstCredential { user, mechanism, iterations, salt, salted }: FirstCredential) -> CredentialChange {
+    let password = SaltedPassword { salt: salt.into(), salted: salted.into(), iterations };
+    CredentialChange { user, mechanism: Mechanism::of_number(mechanism), password: Some(password) }
 }
 
 fn beat_to_wire(beat: &Beat) -> Heartbeat {
@@ -418,6 +438,9 @@ fn wish(node: &Node, peer: BrokerId, request: ControlRequest) -> Option<Wish> {
     }
     if let Some(create) = request.create {
         return Some(Wish::Command(on_demand(node, &create.names)));
+    }
+    if !request.first_user.is_empty() {
+        return Some(Wish::Command(Command::MakeFirstUser(request.first_user.into_iter().map(credential_of).collect())));
     }
     request.producer_ids.then_some(Wish::Command(Command::AllocateProducerIds))
 }

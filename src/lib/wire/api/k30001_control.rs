@@ -1,6 +1,8 @@
 //! Key 30001, Control: what nodes ask of the controller on their own behalf. One of the request's parts is there.
 //! Owns the shape of both messages; must never know what the controller makes of them.
 
+use bytes::Bytes;
+
 use crate::types::Uuid;
 use crate::wire::codec::message;
 
@@ -13,6 +15,7 @@ message! {
         create: Option<CreateOnDemand> => 0..; null 0..,
         producer_ids: bool => 0..,
         who_leads: bool => 0..; tag 0,
+        first_user: Vec<FirstCredential> => 0..; tag 1,
     }
     /// A node is there, in a new life. `clean_epoch` is the epoch of its last life, if that ended cleanly, else -1; -2 where it has no logs; -3
     /// where those of `short` are only known to be empty.
@@ -52,6 +55,8 @@ message! {
     IsrMember { broker: i32 => 0.., epoch: i64 => 0.. }
     /// Topics that are made when somebody first asks for them.
     CreateOnDemand { names: Vec<String> => 0.. }
+    /// A credential of the user who is made where there is none, as in AlterUserScramCredentials.
+    FirstCredential { user: String => 0.., mechanism: i8 => 0.., iterations: i32 => 0.., salt: Bytes => 0.., salted: Bytes => 0.. }
     /// What came of it.
     ControlResponse {
         outcome: i8 => 0..,
