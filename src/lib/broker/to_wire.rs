@@ -272,6 +272,8 @@ pub fn unverified(code: ErrorCode, asked: InTxn, knows_abortable: bool, later: E
         // The transaction before is still being ended: who leaves it to us to add partitions knows that.
         ErrorCode::ConcurrentTransactions if asked == InTxn::Add => code,
         ErrorCode::ConcurrentTransactions
+        // The coordinator does not know another partition of the same request yet.
+        | ErrorCode::OperationNotAttempted
         | ErrorCode::NotCoordinator
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::CoordinatorLoadInProgress
@@ -298,5 +300,16 @@ pub fn unavailable(unavailable: Unavailable) -> ErrorCode {
         Unavailable::NotCoordinator => ErrorCode::NotCoordinator,
         Unavailable::Loading => ErrorCode::CoordinatorLoadInProgress,
         Unavailable::Unreadable => ErrorCode::CoordinatorNotAvailable,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_that_had_to_wait_for_another_is_to_be_tried_again() {
+        let later = ErrorCode::NotEnoughReplicas;
+        assert_eq!(unverified(ErrorCode::OperationNotAttempted, InTxn::Add, true, later), later);
     }
 }
