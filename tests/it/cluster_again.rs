@@ -428,6 +428,18 @@ fn every_way_to_start_nodes_tells_of_partitions_whose_records_nobody_has() {
 }
 
 #[test]
+fn records_at_a_node_that_is_out_of_reach_are_not_called_lost() {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
+    place.cluster("delay 4 20000").good();
+    let status = || serde_json::from_str::<Value>(&place.cluster("status --json").stdout).unwrap();
+    until("it is missed", LONG, || (status()["offline"] == 1).then_some(()));
+    let restarted = place.cluster("restart 2").good();
+    assert!(!restarted.stderr.contains("--unclean"), "{restarted:?}");
+}
+
+#[test]
 fn without_a_controller_a_question_about_it_is_answered_soon() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();

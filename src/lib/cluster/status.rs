@@ -44,6 +44,8 @@ pub struct Partitions {
     pub short_count: usize,
     /// Those that nobody leads: no client can use them.
     pub offline_count: usize,
+    /// Those of them whose replicas are all there: none is known to have all records.
+    pub heirless_count: usize,
 }
 
 /// One node of it.
@@ -175,6 +177,8 @@ fn partitions(state: &ClusterState, said: &Said) -> Partitions {
         partitions.all_count += 1;
         partitions.short_count += usize::from(synced < partition.replica_nodes.len());
         partitions.offline_count += usize::from(!living.contains(&partition.leader_id));
+        let are_all_there = partition.offline_replicas.is_empty() && partition.replica_nodes.iter().all(|id| living.contains(id));
+        partitions.heirless_count += usize::from(are_all_there && !living.contains(&partition.leader_id));
     }
     partitions
 }

@@ -179,15 +179,15 @@ pub fn tell(readiness: Readiness, talk: Talk) {
 /// What follows a start of nodes that take records: partitions that stay without a leader are told, and where all nodes have started anew
 /// the leaders are spread.
 pub async fn see_to_leaders(state: &ClusterState, started: &[BrokerId], talk: Talk) {
-    // One that is away may have all records of what nobody leads.
-    if state.nodes.iter().any(|node| node.state() != State::Running) || !state.cuts.is_empty() {
+    // One that is paused would be waited for.
+    if state.nodes.iter().any(|node| node.state() != State::Running) {
         return;
     }
     let Some(partitions) = Status::of(state).await.partitions else { return };
-    if 0 < partitions.offline_count {
+    if 0 < partitions.heirless_count {
         talk.warn(format!(
             "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
-            count_of(partitions.offline_count as u64, "partition")
+            count_of(partitions.heirless_count as u64, "partition")
         ));
     } else if 0 < partitions.all_count && state.nodes.iter().all(|node| started.contains(&node.id())) {
         spread_leaders(state).await;

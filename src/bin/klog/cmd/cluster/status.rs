@@ -56,7 +56,7 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
     let shown = if talk.verbose { HEADERS.len() } else { HEADERS.len() - 1 };
     let rows = status.nodes.iter().map(|node| row(node).into_iter().take(shown).collect()).collect::<Vec<_>>();
     talk.table(&HEADERS[..shown], &rows)?;
-    if let Some(Partitions { all_count, short_count, offline_count }) = status.partitions {
+    if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} of them have no leader") };
         let (name, brokers) = (&status.name, &status.brokers);
         talk.note(format!("cluster '{name}' at {brokers}: {all_count} partitions, {short_count} of them lack a replica{offline}"));
