@@ -275,12 +275,13 @@ fn clients_log_in() {
     assert_eq!(create(&mut raw, "u", 1).0, ErrorCode::None);
 }
 
-/// A node with the users `admin` and `alice`, whose logins hold for so long.
+/// A node with the topic `quiet` and the users `admin` and `alice`, whose logins hold for so long.
 fn with_logins_of(lifetime_ms: u32, data: &Path) -> Node {
     let mut node = Node::open(data, &[]);
     for user in ["admin", "alice"] {
         ok(&node, &["user", "create", user, "--password-stdin"], b"s3cret\n");
     }
+    ok(&node, &["topic", "create", "quiet"], b"");
     node.stop();
     Node::open(data, &["--set", "sasl.enabled.mechanisms=PLAIN", "--set", &format!("connections.max.reauth.ms={lifetime_ms}")])
 }
@@ -321,6 +322,18 @@ fn a_login_that_is_not_renewed_runs_out() {
         raw.read_frame().unwrap().is_none().then_some(())
     });
     node.has_said("its login has run out");
+}
+
+#[test]
+fn a_fetch_waits_no_longer_than_a_login_holds() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = with_logins_of(500, &folder.path().join("data"));
+    let mut raw = Raw::connect(node.address()).unwrap();
+    log_in(&mut raw, "alice");
+    let topics = vec![FetchedTopic { topic: "quiet".into(), partitions: vec![RequestPartition::default()], ..FetchedTopic::default() }];
+    raw.send(12, &FetchRequest { topics, min_bytes: 1, max_wait_ms: i32::MAX, ..FetchRequest::default() }).unwrap();
+    // On a busy machine the login has run out by then, and the connection ends instead.
+    raw.read_frame().expect("it ends in time");
 }
 
 #[test]

@@ -167,7 +167,9 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     }
     // A replica is heard of in its idle partitions as often as if each of its fetches read them.
     let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
-    let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    // A client must not wait here for records that come long after its login has run out.
+    let login_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
+    let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0).min(login_ms.unwrap_or(u64::MAX)));
     Step::Later(Box::pin(fetch.wait(deadline, tried.unknown())))
 }
 
