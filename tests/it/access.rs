@@ -101,18 +101,20 @@ fn create(raw: &mut Raw, name: &str, partitions: i32) -> (ErrorCode, i32) {
     (ErrorCode::from(response.topics[0].error_code), response.throttle_time_ms)
 }
 
+/// One record of so many bytes for the topic `t`.
+fn produce(len: usize, acks: i16) -> ProduceRequest {
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append_at(0, 1_700_000_000_000, None, Some(&vec![7; len]), &[]).unwrap();
+    let data = RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) };
+    let topic = RequestTopicData { name: "t".into(), partition_data: vec![data], ..RequestTopicData::default() };
+    ProduceRequest { acks, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() }
+}
+
 #[test]
 fn who_is_over_a_quota_has_to_pause() {
     let node = Node::start();
     let mut raw = Raw::connect(node.address()).unwrap();
     assert_eq!(create(&mut raw, "t", 1), (ErrorCode::None, 0));
-    let produce = |len: usize, acks: i16| {
-        let mut batch = BatchBuilder::new(BatchOptions::default());
-        batch.append_at(0, 1_700_000_000_000, None, Some(&vec![7; len]), &[]).unwrap();
-        let data = RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) };
-        let topic = RequestTopicData { name: "t".into(), partition_data: vec![data], ..RequestTopicData::default() };
-        ProduceRequest { acks, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() }
-    };
     // Ten seconds are free: 100,000 bytes; then each 1,000 bytes cost a tenth of a second.
     ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=10000", "consumer_byte_rate=10000"], b"");
     assert_eq!(raw.call(12, &produce(90_000, 1)).throttle_time_ms, 0);
@@ -135,6 +137,20 @@ fn who_is_over_a_quota_has_to_pause() {
     let fetched = raw.call(12, &fetch);
     let records = fetched.responses[0].partitions[0].records.bytes().unwrap();
     assert!((90_000..100_001).contains(&records.len()), "{}", records.len());
+}
+
+/// A client that waits for an answer is given up some seconds after it has left. This one has only finished.
+#[test]
+fn records_without_acks_outlast_a_pause_and_their_client() {
+    let node = Node::start();
+    let mut raw = Raw::connect(node.address()).unwrap();
+    assert_eq!(create(&mut raw, "t", 1), (ErrorCode::None, 0));
+    // Ten seconds are free, and the first record costs eight more.
+    ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=100"], b"");
+    raw.send(12, &produce(1_700, 0)).unwrap();
+    raw.send(12, &produce(3, 0)).unwrap();
+    drop(raw);
+    check(&node, &["consume", "t", "-c", "2", "--timeout", "40s", "-f", "%V\\n"], "1700\n3\n");
 }
 
 /// They are copied into the answer, where larger ones are sent from their file.

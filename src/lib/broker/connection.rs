@@ -257,9 +257,17 @@ impl Connection {
             // What was asked before does not wait with it.
             self.answer_all_but(0).await?;
             self.flush().await?;
-            self.share = Some(self.presence.wait_for(self.line.socket(), memory.take(length)).await?);
+            self.share = Some(self.hold_back(memory.take(length)).await?);
         }
         Ok(())
+    }
+
+    /// Reads nothing of the client meanwhile. One that wants no answers leaves when it has sent its last records, and those are still to be read.
+    async fn hold_back<T>(&mut self, until: impl Future<Output = T>) -> Result<T, Absent> {
+        match self.turn.is_unanswered {
+            true => tokio::time::timeout(self.presence.idle_max, until).await.map_err(|_| Absent),
+            false => self.presence.wait_for(self.line.socket(), until).await,
+        }
     }
 
     /// The socket of a client that is quicker than this node is never empty, so nothing that is awaited here would ever let others run.
@@ -282,8 +290,7 @@ impl Connection {
         self.end_turn().await?;
         self.answer_all_but(0).await?;
         self.flush().await?;
-        let pause = tokio::time::sleep(Duration::from_millis(ms.into()));
-        self.presence.wait_for(self.line.socket(), pause).await?;
+        self.hold_back(tokio::time::sleep(Duration::from_millis(ms.into()))).await?;
         self.active = Instant::now();
         Ok(())
     }

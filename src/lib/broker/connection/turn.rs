@@ -14,6 +14,8 @@ pub struct Unwritten;
 pub struct Turn {
     /// Whether another Produce lies behind the one at hand, whole.
     pub more: bool,
+    /// Whether the last Produce had acks=0.
+    pub is_unanswered: bool,
     /// What stays from one turn to the next.
     pub gaps: Gaps,
     open: Vec<Arc<Partition>>,

@@ -97,6 +97,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
     let deadline = began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
     let is_transactional = request.transactional_id.is_some();
     let terms = Acks::try_from(request.acks).ok().map(|acks| Terms { version, acks, is_transactional, began, deadline });
+    turn.is_unanswered = terms.is_some_and(|terms| terms.acks == Acks::None);
     let txn_denied = request.transactional_id.as_deref().and_then(|id| cx.may(AclOperation::Write, On::Transaction(id)).err());
     let mut progress = Progress { transactional_id: request.transactional_id, ..Progress::default() };
     for (name, topic_id, partitions) in by_topic(request.topic_data, version) {
