@@ -223,9 +223,11 @@ impl FetchSessions {
         session.used = now;
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         let (context, grows) = (session.begin_round(now, id, request.max_wait_ms), count_before < session.places.len());
-        if !is_sound || (grows && FETCH_SESSION_PARTITIONS_MAX < self.partitions_count()) {
-            // This request is served yet; the next one starts over.
+        // Where it ends, this request is served yet; the next one starts over.
+        if !is_sound {
             self.sessions.remove(&id);
+        } else if grows {
+            self.shrink(now);
         }
         Ok(context)
     }
@@ -296,7 +298,11 @@ impl FetchSessions {
         asked: Vec<(TopicRef, RequestPartition)>,
         answers: &[(TopicRef, ResponsePartition)],
     ) -> i32 {
-        if asked.is_empty() || !is_sound(&asked) || !self.make_room(now, (by_replica, asked.len())) {
+        if asked.is_empty()
+            || !is_sound(&asked)
+            || FETCH_SESSION_PARTITIONS_MAX < asked.len()
+            || !self.free_slot(now, (by_replica, asked.len()))
+        {
             return 0;
         }
         let by_id = asked.iter().any(|(topic, _)| matches!(topic, TopicRef::Id(_)));
@@ -322,26 +328,34 @@ impl FetchSessions {
         }
         let id = self.draw_id();
         self.sessions.insert(id, session);
-        id
+        self.shrink(now);
+        if self.sessions.contains_key(&id) { id } else { 0 }
     }
 
-    fn partitions_count(&self) -> usize {
-        self.sessions.values().map(|session| session.places.len()).sum()
+    /// The session that was not used for longest, if that is long.
+    fn stale(&self, now: Tick) -> Option<i32> {
+        let oldest = self.sessions.iter().min_by_key(|(_, session)| session.used);
+        oldest.filter(|(_, session)| IDLE_MS <= now.ms_since(session.used)).map(|(id, _)| *id)
     }
 
-    /// Whether there is room for one more of this worth, if need be in place of an idle session, or of one that is worth less.
-    fn make_room(&mut self, now: Tick, worth: (bool, usize)) -> bool {
-        if FETCH_SESSION_PARTITIONS_MAX < self.partitions_count() + worth.1 {
-            return false;
-        }
+    /// Whether there is a slot for one more of this worth, if need be in place of a stale session, or of one that is worth less.
+    fn free_slot(&mut self, now: Tick, worth: (bool, usize)) -> bool {
         if self.sessions.len() < self.slots_max {
             return true;
         }
-        let oldest = self.sessions.iter().min_by_key(|(_, session)| session.used);
-        let idle = oldest.filter(|(_, session)| IDLE_MS <= now.ms_since(session.used)).map(|(id, _)| *id);
         let least = self.sessions.iter().min_by_key(|(_, session)| session.worth());
         let less = least.filter(|(_, session)| session.worth() < worth).map(|(id, _)| *id);
-        idle.or(less).is_some_and(|id| self.sessions.remove(&id).is_some())
+        self.stale(now).or(less).is_some_and(|id| self.sessions.remove(&id).is_some())
+    }
+
+    /// Ends sessions while they have too many partitions together: stale ones, then clients' before replicas', the largest and latest first. So
+    /// a few that ask for much keep nobody else out.
+    fn shrink(&mut self, now: Tick) {
+        while FETCH_SESSION_PARTITIONS_MAX < self.sessions.values().map(|session| session.places.len()).sum() {
+            let largest = self.sessions.iter().max_by_key(|(_, session)| (!session.by_replica, session.places.len(), session.used));
+            let Some(id) = self.stale(now).or(largest.map(|(id, _)| *id)) else { return };
+            self.sessions.remove(&id);
+        }
     }
 
     /// A number above 0 that no session has and that nobody can guess from another (a step of SplitMix64).
@@ -484,6 +498,7 @@ mod tests {
     use crate::wire::codec::Records;
 
     const T0: Tick = Tick::from_ms(1000);
+    const T1: Tick = Tick::from_ms(1001);
 
     fn request(id: i32, epoch: i32, partitions: &[(i32, i64)]) -> FetchRequest {
         let partitions = partitions.iter().map(|(partition, offset)| RequestPartition {
@@ -521,6 +536,12 @@ mod tests {
             .collect();
         let id = sessions.finish(T0, context.kind, false, context.wanted, &mut answers);
         Ok((id, answers.iter().map(|(_, answer)| answer.partition_index).collect()))
+    }
+
+    /// The number of the session that a full request gets.
+    fn start(sessions: &mut FetchSessions, now: Tick, by_replica: bool, mut asked: FetchRequest) -> i32 {
+        let context = sessions.open(now, &mut asked, false).expect("opens");
+        sessions.finish(now, context.kind, by_replica, context.wanted, &mut Vec::new())
     }
 
     #[test]
@@ -678,10 +699,7 @@ mod tests {
         let (large, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
         assert!(0 < large && large != small);
         assert_eq!(fetch(&mut sessions, request(small, 1, &[]), &[0, 0], &[]), Err(SessionError::NotFound { id: small }));
-        let later = T0.plus_ms(IDLE_MS);
-        let mut asked = request(0, 0, &[(0, 0)]);
-        let context = sessions.open(later, &mut asked, false).expect("opens");
-        assert!(0 < sessions.finish(later, context.kind, false, context.wanted, &mut Vec::new()));
+        assert!(0 < start(&mut sessions, T0.plus_ms(IDLE_MS), false, request(0, 0, &[(0, 0)])));
         assert_eq!(sessions.sessions.len(), 1);
     }
 
@@ -689,26 +707,40 @@ mod tests {
     fn sessions_do_not_grow_without_end() {
         let mut sessions = FetchSessions::new(10, 1);
         let many: Vec<(i32, i64)> = (0..300_000).map(|partition| (partition, 0)).collect();
-        let start = |sessions: &mut FetchSessions, mut asked: FetchRequest| {
-            let context = sessions.open(T0, &mut asked, false).expect("opens");
-            sessions.finish(T0, context.kind, false, context.wanted, &mut Vec::new())
-        };
-        let (first, second) = (start(&mut sessions, request(0, 0, &many)), start(&mut sessions, request(0, 0, &many)));
+        let (first, second) =
+            (start(&mut sessions, T0, false, request(0, 0, &many)), start(&mut sessions, T1, false, request(0, 0, &many)));
         assert!(0 < first && second == 0, "the second has no room");
-        let small = start(&mut sessions, request(0, 0, &[(0, 0)]));
-        assert!(sessions.open(T0, &mut request(small, 1, &many), false).is_ok());
-        assert_eq!(sessions.open(T0, &mut request(small, 2, &[]), false).err(), Some(SessionError::NotFound { id: small }));
+        let small = start(&mut sessions, T0, false, request(0, 0, &[(0, 0)]));
+        assert!(sessions.open(T1, &mut request(small, 1, &many), false).is_ok());
+        assert_eq!(sessions.open(T1, &mut request(small, 2, &[]), false).err(), Some(SessionError::NotFound { id: small }));
         let mut long = request(0, 0, &[(0, 0)]);
         long.topics[0].topic = "x".repeat(TOPIC_NAME_LEN_MAX + 1);
-        assert_eq!(start(&mut sessions, long), 0, "no topic has such a name");
+        assert_eq!(start(&mut sessions, T0, false, long), 0, "no topic has such a name");
+    }
+
+    #[test]
+    fn who_asks_for_most_partitions_keeps_nobody_out() {
+        let all: Vec<(i32, i64)> = (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
+        let (few, most) = (&all[..2], &all[1..]);
+        // When, whether a replica asks, and for what.
+        for (now, by_replica, wanted) in [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)] {
+            let mut sessions = FetchSessions::new(10, 1);
+            assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
+            assert_ne!(start(&mut sessions, now, by_replica, request(0, 0, wanted)), 0);
+            assert_eq!(sessions.sessions.len(), 1);
+        }
+        let mut sessions = FetchSessions::new(10, 1);
+        let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
+        assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
+        assert!(sessions.open(T1, &mut request(replica, 1, few), false).is_ok());
+        assert_eq!(sessions.sessions.keys().collect::<Vec<_>>(), [&replica], "it has grown, at the cost of the client");
     }
 
     #[test]
     fn a_replica_has_room_before_clients() {
         let mut sessions = FetchSessions::new(1, 1);
         let (client, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
-        let context = sessions.open(T0, &mut request(0, 0, &[(0, 0)]), false).expect("opens");
-        let replica = sessions.finish(T0, context.kind, true, context.wanted, &mut Vec::new());
+        let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
         assert!(0 < replica && replica != client);
         assert_eq!(fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]), Ok((0, vec![0, 1])), "no room for a client");
         assert!(sessions.open(T0, &mut request(replica, 1, &[]), false).is_ok());
