@@ -77,15 +77,19 @@ impl ClusterView {
         self.topics.keys()
     }
 
-    /// The topics whose names were not there before.
-    pub(super) fn names_since(&self, before: &ClusterView) -> Vec<TopicName> {
+    /// The topics that came, went, grew or were made anew.
+    pub(super) fn changed_since(&self, before: &ClusterView) -> Vec<TopicName> {
+        let mut changed = Vec::new();
         // Both are in order.
-        let mut known = before.names().peekable();
-        let is_new = |name: &&TopicName| {
-            while known.next_if(|known| known < name).is_some() {}
-            known.next_if_eq(name).is_none()
-        };
-        self.names().filter(is_new).cloned().collect()
+        let mut known = before.topics.iter().peekable();
+        for (name, topic) in &self.topics {
+            changed.extend(std::iter::from_fn(|| known.next_if(|(known, _)| *known < name)).map(|(gone, _)| gone.clone()));
+            if known.next_if(|(known, _)| *known == name).is_none_or(|(_, was)| was != topic) {
+                changed.push(name.clone());
+            }
+        }
+        changed.extend(known.map(|(gone, _)| gone.clone()));
+        changed
     }
 
     /// The partition of that number, if there is one.

@@ -132,10 +132,10 @@ impl Groups {
             Event::Beat(ticket, beat) => self.beat(now, ticket, *beat, out),
             Event::Cluster(cluster) => {
                 let rights_changed = self.cluster.rights != cluster.rights;
-                let new = cluster.names_since(&self.cluster);
+                let changed = cluster.changed_since(&self.cluster);
                 self.cluster = cluster;
                 let (groups, mut turn) = self.split(now, out);
-                groups.values_mut().for_each(|group| group.cluster_changed(&mut turn, &new, rights_changed));
+                groups.values_mut().for_each(|group| group.cluster_changed(&mut turn, &changed, rights_changed));
             }
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
             Event::EndTransaction(ticket, end) => self.split(now, out).1.append_marker(ticket, end),

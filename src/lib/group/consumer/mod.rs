@@ -201,6 +201,17 @@ impl Consumers {
         preferred.or(assignors.first().copied()).unwrap_or(Assignor::Uniform)
     }
 
+    /// Whether access rules decide what patterns give, and no member reads any of these topics.
+    fn are_hidden(&self, topics: &[TopicName], cluster: &ClusterView) -> bool {
+        let reads = |member: &Consumer, topic: &str| {
+            self.subscriptions.wants(&member.says, topic) && (member.says.names(topic) || member.sees(topic, cluster))
+        };
+        let mut subscribed = topics.iter().map(TopicName::as_str).filter(|topic| self.subscriptions.contains(topic));
+        cluster.rights.is_some()
+            && self.subscriptions.has_patterns()
+            && !subscribed.any(|topic| self.members.values().any(|member| reads(member, topic)))
+    }
+
     fn bump(&mut self, group: &GroupId, cluster: &ClusterView, records: &mut Vec<Record>) {
         self.epoch = self.epoch.next();
         self.topics_hash = self.subscriptions.hash(cluster);
@@ -431,17 +442,25 @@ impl Group {
         self.state_since.get_or_insert(turn.now.wall);
     }
 
-    /// Topics may have come (`new`), gone or grown, and members may see others than before.
-    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, new: &[TopicName], rights_changed: bool) {
+    /// These topics came, went or grew, and members may see others than before.
+    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, changed: &[TopicName], rights_changed: bool) {
         let Some(consumers) = self.consumers.as_mut().filter(|consumers| !consumers.is_empty()) else { return };
-        consumers.subscriptions.refresh(turn.cluster, new);
+        let was_hidden = consumers.are_hidden(changed, turn.cluster);
+        consumers.subscriptions.refresh(turn.cluster, changed);
         let sees_others = rights_changed && consumers.subscriptions.has_patterns();
-        if !sees_others && consumers.subscriptions.hash(turn.cluster) == consumers.topics_hash {
+        let hash = consumers.subscriptions.hash(turn.cluster);
+        if !sees_others && hash == consumers.topics_hash {
             return;
         }
         let mut records = Vec::new();
-        consumers.bump(&self.id, turn.cluster, &mut records);
-        consumers.assign_if_due(&self.id, turn, &mut records);
+        if !sees_others && was_hidden && consumers.are_hidden(changed, turn.cluster) {
+            // A new epoch would tell that the pattern matches, and some patterns together the name.
+            consumers.topics_hash = hash;
+            records.push(consumers.record(&self.id));
+        } else {
+            consumers.bump(&self.id, turn.cluster, &mut records);
+            consumers.assign_if_due(&self.id, turn, &mut records);
+        }
         self.mirror(turn);
         self.write(turn, records, None);
     }

@@ -63,6 +63,13 @@ pub struct ConsumerRecord {
     pub classic: Option<ClassicRecord>,
 }
 
+impl ConsumerRecord {
+    /// Whether it asks for that topic by its name.
+    pub(super) fn names(&self, topic: &str) -> bool {
+        self.topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok()
+    }
+}
+
 /// What a member of the classic protocol says besides.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClassicRecord {

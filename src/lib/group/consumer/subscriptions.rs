@@ -92,13 +92,14 @@ impl Subscriptions {
         !self.patterns.is_empty()
     }
 
-    /// Has the patterns follow the cluster, in which these topics are new.
-    pub(super) fn refresh(&mut self, cluster: &ClusterView, new: &[TopicName]) {
+    /// Has the patterns follow the cluster, in which these topics have changed.
+    pub(super) fn refresh(&mut self, cluster: &ClusterView, changed: &[TopicName]) {
         for (text, pattern) in &mut self.patterns {
             let gone = pattern.topics.extract_if(.., |topic| cluster.topic(topic).is_none());
             gone.for_each(|topic| count_out(&mut self.names, &topic));
-            if !new.is_empty() {
-                pattern.look(text, new.iter(), &mut self.names);
+            let mut there = changed.iter().filter(|name| cluster.topic(name.as_str()).is_some()).peekable();
+            if there.peek().is_some() {
+                pattern.look(text, there, &mut self.names);
             }
         }
     }
@@ -112,7 +113,7 @@ impl Subscriptions {
     /// Whether a member reads that topic.
     pub(super) fn wants(&self, says: &ConsumerRecord, topic: &str) -> bool {
         let matches = |text: &String| self.patterns.get(text).is_some_and(|pattern| pattern.topics.contains(topic));
-        says.topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok() || says.pattern.as_ref().is_some_and(matches)
+        says.names(topic) || says.pattern.as_ref().is_some_and(matches)
     }
 
     /// Whether anybody reads that topic.
@@ -168,7 +169,7 @@ mod tests {
         assert!(subscriptions.patterns[small].regex.is_some());
         assert!(subscriptions.patterns[large].regex.is_none());
         cluster.add_topic(TopicName::new("t-1").expect("a name"), Uuid::from_random([1; 16]), 1);
-        subscriptions.refresh(&cluster, &cluster.names_since(&ClusterView::default()));
+        subscriptions.refresh(&cluster, &cluster.changed_since(&ClusterView::default()));
         for pattern in [small, large] {
             assert!(subscriptions.patterns[pattern].topics.contains("t-1"), "{pattern}");
         }
