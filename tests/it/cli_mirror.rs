@@ -8,6 +8,8 @@ use std::time::Instant;
 use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic};
 use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
@@ -169,6 +171,45 @@ fn what_a_run_notes_of_a_topic_says_nothing_of_the_next_of_its_name() {
         let mirrored = String::from_utf8(ok(&to, &["consume", "t", "-e"], b"")).unwrap();
         assert!(from.is_over() && mirrored.ends_with(&lines(11..=15)), "{api:?}: {mirrored}");
     }
+}
+
+/// Else the target would compact what the source keeps whole.
+#[test]
+fn settings_of_a_deleted_topic_are_not_those_of_the_next_of_its_name() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
+    ok(&from, &["produce", "t", "-k", "key"], b"1\n");
+    let mut mirror = Follower::start(from.address(), &to);
+    until_it_has(&to, "t", "1\n");
+    ok(&to, &["topic", "config", "set", "t", "max.message.bytes=5000"], b"");
+    ok(&from, &["topic", "delete", "t", "-y"], b"");
+    mirror.says("deleted in the source: t");
+    ok(&from, &["produce", "t", "-k", "key"], b"2\n");
+    until_it_has(&to, "t", "1\n2\n");
+    let get = ["topic", "config", "get", "t", "cleanup.policy", "max.message.bytes", "--no-headers"];
+    check(&to, &get, "cleanup.policy\tdelete\tdefault\nmax.message.bytes\t5000\ttopic\n");
+    drop(mirror);
+    // Another run cannot know who has set it.
+    ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
+    Follower::start(from.address(), &to).says("topic 't' has cleanup.policy=compact in the target alone");
+}
+
+#[test]
+fn a_source_that_is_made_again_between_two_looks_is_told() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t"], b"1\n");
+    let mut mirror = Follower::start(from.address(), &to);
+    until_it_has(&to, "t", "1\n");
+    let pid = Pid::from_raw(mirror.child.id().try_into().unwrap());
+    kill(pid, Signal::SIGSTOP).unwrap();
+    ok(&from, &["topic", "delete", "t", "-y"], b"");
+    ok(&from, &["produce", "t"], b"2\n");
+    kill(pid, Signal::SIGCONT).unwrap();
+    // A commit may be the first to hear of it.
+    assert!(
+        mirror.says.any(|line| line.contains("t was deleted and made again in the source") || line.contains("deleted in the source: t"))
+    );
+    until_it_has(&to, "t", "1\n2\n");
 }
 
 #[test]

@@ -76,6 +76,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         replicas: number(matches, "replicas")?,
         follows: matches.get_flag("follow"),
         settings: RefCell::default(),
+        left_settings: RefCell::default(),
         refused: RefCell::default(),
         active: RefCell::default(),
         unfitting: RefCell::default(),
@@ -141,6 +142,8 @@ struct Mirror {
     follows: bool,
     /// What the source had set for each topic when it was last looked at; the one whose turn it is comes first.
     settings: RefCell<VecDeque<(TopicName, Settings)>>,
+    /// The same of topics that were left, where they had any: the next topic of such a name is not to have them.
+    left_settings: RefCell<BTreeMap<TopicName, Settings>>,
     /// What the target does not get, and why.
     refused: RefCell<BTreeMap<Missing, Failure>>,
     /// Groups that have members in the target, each told once.
@@ -448,7 +451,7 @@ impl Mirror {
             left.keys().for_each(|tp| relay.write_no_more(&tp.topic));
             drop(self.commit(&left));
         }
-        self.forget_settings(|topic| topics.contains(topic));
+        self.leave_settings(topics);
         self.talk.note(format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
         Ok(())
     }

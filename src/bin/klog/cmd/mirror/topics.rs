@@ -45,7 +45,8 @@ impl Mirror {
         })?;
         let topics = self.for_all(Side::Target, topics, async |topic, new| self.make(topic, new, target.topics.get(&topic.name)).await)?;
         let made: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
-        self.forget_settings(|name| made.contains(name));
+        self.settings.borrow_mut().retain(|(name, _)| !made.contains(name));
+        self.left_settings.borrow_mut().retain(|name, _| !made.contains(name));
         // Who follows may have been refused them before.
         self.refused.borrow_mut().retain(|what, _| !matches!(what, Missing::Topic(name) if made.contains(name)));
         self.settings.borrow_mut().extend(topics.iter().map(|(topic, new)| (topic.name.clone(), new.configs.clone())));
@@ -107,12 +108,16 @@ impl Mirror {
             client.admin().create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false).await?;
             client.topic_made(&topic.name, topic.partitions.len()).await?;
         }
-        if new.configs.is_empty() {
-            return Ok(());
-        }
         // Nothing is set again that is so already: brokers before 2.3 cannot change single settings. Where the target does not say, all are set.
         let mut before = own_settings(client, &topic.name).await.unwrap_or_default();
-        before.retain(|name, _| new.configs.contains_key(name));
+        let given = self.settings_given(&topic.name);
+        for (name, value) in before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)) {
+            // An earlier run may have set it, for an earlier topic of that name.
+            if name == "cleanup.policy" && value.contains("compact") {
+                self.talk
+                    .warn(format!("topic '{}' has {name}={value} in the target alone: there it keeps one record of each key", topic.name));
+            }
+        }
         Ok(self.change(&topic.name, &before, &new.configs).await?)
     }
 
@@ -171,7 +176,16 @@ impl Mirror {
         Ok(())
     }
 
-    pub(super) fn forget_settings(&self, of: impl Fn(&TopicName) -> bool) {
-        self.settings.borrow_mut().retain(|(topic, _)| !of(topic));
+    /// What this run has given a topic in the target.
+    fn settings_given(&self, topic: &TopicName) -> Settings {
+        let looked_at = || self.settings.borrow().iter().find(|(name, _)| name == topic).map(|(_, settings)| settings.clone());
+        self.left_settings.borrow().get(topic).cloned().or_else(looked_at).unwrap_or_default()
+    }
+
+    /// These topics are looked at no more.
+    pub(super) fn leave_settings(&self, topics: &BTreeSet<TopicName>) {
+        let (left, kept): (Vec<_>, Vec<_>) = self.settings.take().into_iter().partition(|(topic, _)| topics.contains(topic));
+        self.settings.replace(kept.into());
+        self.left_settings.borrow_mut().extend(left.into_iter().filter(|(_, settings)| !settings.is_empty()));
     }
 }

@@ -244,8 +244,12 @@ impl<'a> Relay<'a> {
                     for tp in &tps - &self.partitions() {
                         self.write_no_more(&tp.topic);
                     }
-                    if let Some(tp) = tps.into_iter().find(|tp| self.end(tp).is_some()) {
-                        return Err(ClientError::Remade { tp }.into());
+                    if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
+                        return Err(ClientError::Remade { tp: tp.clone() }.into());
+                    }
+                    for topic in BTreeSet::from_iter(tps.iter().map(|tp| &tp.topic)) {
+                        self.talk
+                            .note(format!("{topic} was deleted and made again in the source: what was not read of it by then is gone"));
                     }
                 }
                 // Only groups have them.
