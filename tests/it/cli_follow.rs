@@ -129,6 +129,56 @@ fn a_topic_that_is_made_again_is_read_again() {
     member.expect("2\n");
 }
 
+/// Both are of the topic that was there at the start.
+#[test]
+fn where_a_member_begins_says_nothing_of_the_next_topic_of_that_name() {
+    for position in ["end", "-1"] {
+        let node = Node::start();
+        ok(&node, &["produce", "a"], b"1\n2\n");
+        ok(&node, &["topic", "create", "b"], b"");
+        let soon = ["-X", "metadata.max.age.ms=50", "-X", "heartbeat.interval.ms=50", "--timeout", "20s"];
+        let mut member = Following::start(&node, &[&["a", "b", "-g", "g", "-v", "-o", position, "--grep", "v:[xy]"][..], &soon].concat());
+        until("it has begun", LONG, || klog(&node, &["group", "export", "g"], b"").stdout.starts_with(b"a,0,2\n").then_some(()));
+        ok(&node, &["topic", "delete", "a", "-y"], b"");
+        hears(&mut member, "assigned b-0");
+        member.signal(Signal::SIGSTOP);
+        ok(&node, &["produce", "a"], b"x\ny\n");
+        member.signal(Signal::SIGCONT);
+        member.expect("x\ny\n");
+    }
+}
+
+/// It neither read the topic nor shared it out, so it had no reason to look at it.
+#[test]
+fn who_stood_by_while_a_topic_was_made_again_goes_on_where_the_group_is() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n");
+    let member = |id: &str| {
+        let flags = ["-X", "partition.assignment.strategy=range", "-X", "heartbeat.interval.ms=50", "-X", "auto.commit.interval.ms=50"];
+        Following::start(&node, &[&["t", "-g", "g", "-v", "-X", &format!("client.id={id}")][..], &flags].concat())
+    };
+    let has = |offset: u32| {
+        let expected = format!("t,0,{offset}\n");
+        until("it commits", LONG, || (klog(&node, &["group", "export", "g"], b"").stdout == expected.as_bytes()).then_some(()));
+    };
+    // The first to come shares out, the first by name reads.
+    let mut leader = member("z");
+    leader.expect("1\n");
+    has(1);
+    let (mut first, mut second) = (member("a"), member("b"));
+    hears(&mut first, "assigned t-0");
+    hears(&mut second, "assigned");
+    first.signal(Signal::SIGSTOP);
+    remake(&node, "t", "a\nb\n");
+    first.signal(Signal::SIGCONT);
+    first.expect("a\nb\n");
+    has(2);
+    first.signal(Signal::SIGINT);
+    until("it has left", LONG, || first.child.try_wait().unwrap());
+    ok(&node, &["produce", "t"], b"c\n");
+    second.expect("c\n");
+}
+
 /// It was away for so long that its reader had given it up.
 #[test]
 fn who_follows_reads_a_topic_that_is_made_again() {

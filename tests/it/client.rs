@@ -269,6 +269,32 @@ async fn member(
     read
 }
 
+/// What it commits then is where it stood before, and others may have read on since.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_is_too_busy_to_give_a_partition_up_does_not_get_it_back_unawares() {
+    let node = Node::start();
+    crate::cli_records::ok(&node, &["produce", "busy"], b"1\n");
+    let member = async |id| {
+        let settings = [("group.id", "g"), ("client.id", id), ("max.poll.interval.ms", "2000"), ("heartbeat.interval.ms", "50")];
+        let mut consumer = Consumer::new(&client(&node, &settings).await);
+        consumer.subscribe(&[topic("busy")]).await.unwrap();
+        consumer
+    };
+    let mut busy = member("a").await;
+    while !matches!(busy.poll(LONG).await.unwrap(), Some(Event::Records(_))) {}
+    let before = busy.group_metadata().unwrap();
+    let mut other = member("b").await;
+    // It gets on with what it has, and never polls.
+    while other.assignment().is_empty() || !busy.assignment().is_empty() {
+        busy.keep_alive();
+        other.poll(Duration::from_millis(20)).await.unwrap();
+        assert!(busy.group_metadata().ok().is_none_or(|now| now == before), "it has joined again");
+    }
+    assert!(matches!(busy.poll(LONG).await.unwrap(), Some(Event::Revoked(_))));
+    assert!(matches!(busy.poll(LONG).await.unwrap(), Some(Event::Lost(_))));
+    assert!(matches!(busy.poll(LONG).await.unwrap(), Some(Event::Assigned(_))));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_members_share_six_partitions_with_every_assignor() {
     let node = Node::start();

@@ -139,8 +139,8 @@ impl Group {
                     return self.board.fail(error);
                 }
                 Step::Outside => {
-                    self.lose().await;
                     self.forget_member();
+                    self.lose().await;
                     self.board.is_back().await;
                 }
                 Step::Retry(error) => {
@@ -179,39 +179,43 @@ impl Group {
         }
         self.board.state().remove(&lost);
         self.board.tell(Event::Lost(lost));
-        self.deal().await;
+        // However long it takes: were they ours again before the caller knows, it would commit where it stood in them then.
+        self.board.all_dealt().await;
     }
 
     /// Gives partitions up, once the caller dealt with it.
-    async fn revoke(&mut self, revoked: BTreeSet<TopicPartition>) {
+    async fn revoke(&mut self, revoked: BTreeSet<TopicPartition>) -> Result<(), Step> {
         if revoked.is_empty() {
-            return;
+            return Ok(());
         }
         self.board.tell(Event::Revoked(revoked.clone()));
-        self.deal().await;
+        self.deal().await?;
         self.board.state().remove(&revoked);
         self.owned.retain(|tp| !revoked.contains(tp));
         // Whoever was to get them may be gone by the next generation, and they come back.
         self.told = false;
+        Ok(())
     }
 
-    /// Waits for the caller, but no longer than the group would wait for us, and shows the coordinator that we live.
-    async fn deal(&self) {
-        let dealt = self.board.all_dealt();
+    /// Waits for the caller, and shows the coordinator that we live. Where that takes longer than the group would wait for us, we are out.
+    async fn deal(&mut self) -> Result<(), Step> {
+        let board = Arc::clone(&self.board);
+        let dealt = board.all_dealt();
         tokio::pin!(dealt);
         let until = Instant::now() + self.board.config.poll_interval_max;
         while Instant::now() < until {
             tokio::select! {
-                () = &mut dealt => return,
+                () = &mut dealt => return Ok(()),
                 () = tokio::time::sleep(self.board.config.heartbeat_interval) => drop(self.heartbeat().await),
             }
         }
+        Err(self.pause().await)
     }
 
     /// Joins and syncs: on success we are a member of a generation and have its partitions.
     async fn join(&mut self) -> Result<(), Step> {
         if !self.is_cooperative() {
-            self.revoke(self.owned.clone()).await;
+            self.revoke(self.owned.clone()).await?;
         }
         self.topics = self.wanted_topics().await.map_err(Step::Retry)?;
         let joined = self.join_once().await?;
@@ -379,15 +383,16 @@ impl Group {
     /// The new generation's partitions: gives up what is not ours any more, and tells of what is new. Unless the assignment `is_final`,
     /// others may have to give up first what we are to get.
     async fn take_over(&mut self, assigned: BTreeSet<TopicPartition>, is_final: bool) -> Result<(), Step> {
-        let mut topics: Vec<TopicName> = assigned.iter().map(|tp| tp.topic.clone()).collect();
-        topics.dedup();
-        if !topics.iter().all(|topic| self.client.cluster().topics.contains_key(topic)) {
-            self.client.metadata(Topics::Named(&topics)).await.map_err(Step::Retry)?;
-        }
         let revoked: BTreeSet<TopicPartition> = self.owned.difference(&assigned).cloned().collect();
         let added: BTreeSet<TopicPartition> = assigned.difference(&self.owned).cloned().collect();
+        let mut topics: Vec<TopicName> = added.iter().map(|tp| tp.topic.clone()).collect();
+        topics.dedup();
+        // Also of those that are known: what the group has committed may be of a later topic of that name.
+        if !topics.is_empty() {
+            self.client.metadata(Topics::Named(&topics)).await.map_err(Step::Retry)?;
+        }
         let again = !revoked.is_empty();
-        self.revoke(revoked).await;
+        self.revoke(revoked).await?;
         self.owned.extend(added.iter().cloned());
         self.had.clone_from(&self.owned);
         if !added.is_empty() || is_final {

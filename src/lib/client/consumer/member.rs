@@ -122,9 +122,7 @@ impl Member {
     /// One heartbeat, and what follows from its answer.
     async fn follow(&mut self) -> Result<(), Step> {
         if self.board.is_away(&self.board.state()) {
-            // Others get the partitions until the caller polls again: at once, or when the session ends.
-            let _ = leave(&self.client, &self.group, &self.board.state_membership()).await;
-            return Err(Step::Outside);
+            return Err(self.pause().await);
         }
         self.heartbeat(Say::Alive).await?;
         (self.failures, self.board.state().group_trouble) = (0, None);
@@ -229,7 +227,13 @@ impl Member {
         Ok((assigned, unknown))
     }
 
-    /// Waits for the caller, but no longer than the group would wait for us, and shows the coordinator that we live.
+    /// Others get the partitions until the caller polls again: at once, or when the session ends.
+    async fn pause(&self) -> Step {
+        let _ = leave(&self.client, &self.group, &self.board.state_membership()).await;
+        Step::Outside
+    }
+
+    /// Waits for the caller, and shows the coordinator that we live. Where that takes longer than the group would wait for us, we are out.
     async fn deal(&mut self) -> Result<(), Step> {
         let board = Arc::clone(&self.board);
         let dealt = board.all_dealt();
@@ -245,7 +249,7 @@ impl Member {
                 },
             }
         }
-        Ok(())
+        Err(self.pause().await)
     }
 
     /// The partitions are somebody else's already.

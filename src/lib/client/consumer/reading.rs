@@ -290,7 +290,6 @@ impl State {
     /// Reads a partition from there.
     pub(super) fn add(&mut self, tp: &TopicPartition, position: Position) {
         self.last_token += 1;
-        self.given_up.remove(tp);
         let at = position.offset();
         let (end, paused, lives) = self.partitions.get(tp).map(|reading| (reading.end, reading.paused, reading.lives)).unwrap_or_default();
         let reading = Reading {
@@ -382,9 +381,7 @@ impl State {
         let event = self.events.pop_front()?;
         self.dealing |= is_rebalance(&event);
         if let Event::Revoked(gone) = &event {
-            // Who was away for long hears of it late. What the group has given back meanwhile is read on: an event behind this one says so.
-            let is_back = |tp: &TopicPartition| self.events.iter().any(|next| matches!(next, Event::Assigned(back) if back.contains(tp)));
-            self.given_up.extend(gone.iter().filter(|tp| !is_back(tp)).cloned());
+            self.given_up.extend(gone.iter().cloned());
         }
         Some(event)
     }
@@ -464,26 +461,6 @@ mod tests {
         assert!(board.state().partitions.contains_key(&tp), "its position can be committed now");
         board.deal();
         assert!(board.take().is_none());
-        // Given back before the caller has polled, it is new.
-        board.tell(Event::Revoked(BTreeSet::from([tp.clone()])));
-        board.take();
-        board.state().add(&tp, Position::Committed);
-        board.deal();
-        assert!(board.state().partitions.contains_key(&tp));
-    }
-
-    #[test]
-    fn what_was_given_back_before_the_caller_heard_that_it_was_gone_is_read() {
-        let (board, tp) = reads_ahead(0);
-        let partitions = BTreeSet::from([tp.clone()]);
-        board.tell(Event::Revoked(partitions.clone()));
-        board.state().remove(&partitions);
-        board.state().add(&tp, Position::Committed);
-        board.tell(Event::Assigned(partitions));
-        while board.take().is_some() {
-            board.deal();
-        }
-        assert!(board.state().partitions.contains_key(&tp));
     }
 
     #[test]

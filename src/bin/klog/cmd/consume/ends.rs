@@ -20,7 +20,7 @@ pub struct Plan {
     otherwise: Option<Position>,
     /// `None`: there is no end.
     to: Option<BTreeMap<TopicPartition, Offset>>,
-    /// The topics that the ends are of. One means nothing in the next topic of that name.
+    /// The topics that the beginnings and ends are of. They mean nothing in the next topic of that name.
     topic_ids: BTreeMap<TopicName, TopicId>,
     /// Whether the ends may lie behind the last records, and are waited for.
     awaits_ends: bool,
@@ -96,6 +96,8 @@ impl Plan {
                 plan.pin(session, options, from, to, &ends)?;
             }
         }
+        let cluster = session.client.cluster();
+        plan.topic_ids = topics.iter().filter_map(|topic| Some((topic.clone(), cluster.topic_id(topic)?))).collect();
         if plan.known {
             plan.open.extend(tps.into_iter().filter(|tp| plan.from.contains_key(tp)));
         }
@@ -134,8 +136,6 @@ impl Plan {
             }
             self.total = Some(total);
         }
-        let cluster = session.client.cluster();
-        self.topic_ids = pinned.keys().filter_map(|tp| Some((tp.topic.clone(), cluster.topic_id(&tp.topic)?))).collect();
         self.to = Some(pinned);
         Ok(())
     }
@@ -172,7 +172,7 @@ impl Plan {
         }
     }
 
-    /// Whether a topic is another one than that whose ends were pinned.
+    /// Whether a topic is another one than that for which the plan was made.
     pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
         cluster.is_remade(topic, self.topic_ids.get(topic).copied())
     }

@@ -33,7 +33,8 @@ impl Reading<'_> {
     /// In a group: where nothing was committed, reading begins as `-o` says.
     pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> anyhow::Result<()> {
         let cluster = self.consumer.client().cluster();
-        let (remade, tps): (Vec<_>, Vec<_>) = partitions.iter().cloned().partition(|tp| plan.is_remade(&cluster, &tp.topic));
+        let (remade, tps): (Vec<_>, Vec<_>) =
+            partitions.iter().cloned().partition(|tp| plan.has_end() && plan.is_remade(&cluster, &tp.topic));
         for tp in &remade {
             self.consumer.pause(tp);
             if !plan.is_finished(tp) {
@@ -48,6 +49,7 @@ impl Reading<'_> {
             }
         };
         self.find_beyond(&committed, plan).await?;
+        self.tell_remade(tps.iter().filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)));
         for tp in &tps {
             let position = match committed.get(tp) {
                 Some(committed) => {
@@ -58,6 +60,7 @@ impl Reading<'_> {
                     self.commits.learn(tp, committed.offset);
                     Position::resumed(committed.offset, committed.epoch)
                 }
+                None if plan.is_remade(&cluster, &tp.topic) => Position::Earliest,
                 None => plan.position(tp),
             };
             // The group may have taken it away again. The next event says so, and until then it is not done.

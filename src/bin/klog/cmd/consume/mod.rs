@@ -396,10 +396,14 @@ impl Reading<'_> {
             }
         }
         if !plan.has_end() {
-            let topics: BTreeSet<&TopicName> = partitions.iter().map(|tp| &tp.topic).collect();
-            topics.iter().for_each(|topic| self.talk.note(format!("{topic} was deleted and made again: it is read from its start")));
+            self.tell_remade(partitions.iter());
         }
         Ok(())
+    }
+
+    fn tell_remade<'a>(&self, partitions: impl Iterator<Item = &'a TopicPartition>) {
+        let topics: BTreeSet<&TopicName> = partitions.map(|tp| &tp.topic).collect();
+        topics.iter().for_each(|topic| self.talk.note(format!("{topic} was deleted and made again: it is read from its start")));
     }
 
     /// One partition cannot be read. Without any broker none can, and who sets `auto.offset.reset=none` wants to hear of a group without
