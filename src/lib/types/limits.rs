@@ -64,6 +64,8 @@ pub const SEGMENTS_REMOVED_AT_ONCE_MAX: usize = 64;
 /// Memory that one compaction run has for keys whatever is set, in bytes (the least that Kafka takes while it runs).
 pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 
+/// The largest batch that a coordinator writes, in bytes: one that no answer to a follower holds would stop its partition's replication for good.
+pub const COORDINATOR_BATCH_BYTES_MAX: usize = FETCH_BYTES_MAX / 4;
 /// How many tombstones a group coordinator writes in one batch.
 pub const TOMBSTONES_PER_APPEND_MAX: usize = 1_000;
 /// The first of the steps in which a producer's batch is charged to `buffer.memory`, in bytes. They grow with the batch.

@@ -185,6 +185,9 @@ pub fn batch_of(records: impl Iterator<Item = (Bytes, Option<Bytes>)>, wall: Wal
         builder.set_attributes(Attributes::default().transactional());
     }
     for (key, value) in records {
+        if limits::COORDINATOR_BATCH_BYTES_MAX < builder.bytes_len() + key.len() + value.as_ref().map_or(0, Bytes::len) {
+            return None;
+        }
         builder.append(wall.0, Some(&key), value.as_deref(), &[]).ok()?;
     }
     Some(ValidBatch::trusted(Bytes::from(builder.finish())).expect("our own batch is well-formed"))
@@ -204,5 +207,18 @@ impl From<&WriteError> for NotStored {
             )
             | WriteError::Gone => NotStored::NotLeader,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A group's record holds what all of its members say, and each may say 100 MiB.
+    #[test]
+    fn no_batch_is_larger_than_followers_take() {
+        let record = |bytes_len| (Bytes::from_static(b"g"), Some(Bytes::from(vec![0; bytes_len])));
+        assert!(batch_of([record(1 << 20)].into_iter(), WallMs(0), None).is_some());
+        assert!(batch_of([record(1 << 20), record(limits::COORDINATOR_BATCH_BYTES_MAX - 1)].into_iter(), WallMs(0), None).is_none());
     }
 }
