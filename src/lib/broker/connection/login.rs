@@ -27,6 +27,7 @@ use super::super::notices::{Notice, Unwelcome};
 use super::super::server::StartError;
 use super::line::{Line, overlong};
 use super::outbox::{Outbox, Sent};
+use super::presence::Presence;
 use super::turn::Turn;
 
 /// How long a login may take.
@@ -199,8 +200,10 @@ impl Visitor<'_> {
                 let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
                 // Each costs thousands of hashes: those who guess must not keep all others from the disk and the processor.
-                let checked = self.cx.node.password_checks.run(move || credential.is_of(mechanism, password.reveal())).await;
-                if checked.unwrap_or(false) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) }
+                let check = self.cx.node.password_checks.run(move || credential.is_of(mechanism, password.reveal()));
+                // Nor must those who have given up stay in line, when each of them is back with another connection.
+                let checked = Presence::new(None).wait_for(self.line.socket(), check).await;
+                if checked == Ok(Some(true)) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) }
             }
         }
     }
