@@ -6,8 +6,10 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use klog::wire::api::ApiKey;
 use nix::sys::signal::Signal;
 
+use crate::between::Watched;
 use crate::cli_consume::Following;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
@@ -177,6 +179,28 @@ fn who_stood_by_while_a_topic_was_made_again_goes_on_where_the_group_is() {
     until("it has left", LONG, || first.child.try_wait().unwrap());
     ok(&node, &["produce", "t"], b"c\n");
     second.expect("c\n");
+}
+
+/// Partition 1 needs no second window, so it is not being read when the topic is made again.
+#[test]
+fn the_ends_of_a_tail_are_none_in_the_next_topic_of_that_name() {
+    let watched = Watched::start();
+    let node = &watched.node;
+    ok(node, &["topic", "create", "t", "-p", "3"], b"");
+    ok(node, &["produce", "t", "-p", "1", "--timestamp", "1"], b"old\n");
+    ok(node, &["produce", "t", "-p", "0"], lines(1..=30_000).as_bytes());
+    let mut following = Following::start(node, &["t", "--tail", "30000", "-X", "metadata.max.age.ms=50", "--timeout", "20s"]);
+    following.expect("1\n");
+    ok(node, &["topic", "delete", "t", "-y"], b"");
+    ok(node, &["topic", "create", "t", "-p", "3"], b"");
+    ok(node, &["produce", "t", "-p", "1"], b"a\nb\n");
+    // It has the answer to the first when it asks again.
+    for _ in 0..2 {
+        watched.before(ApiKey::Metadata, |_, _| ());
+        until("it looks at the topic", LONG, || watched.is_over().then_some(()));
+    }
+    following.expect(&lines(2..=30_000));
+    following.expect("a\nb\n");
 }
 
 /// It was away for so long that its reader had given it up.

@@ -1,6 +1,6 @@
 //! `klog consume` whose reader takes its time: what a group is told meanwhile, and what a signal leaves.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::os::fd::OwnedFd;
 use std::process::ChildStdout;
 
@@ -128,6 +128,24 @@ fn a_topic_that_is_deleted_before_its_end_is_no_success() {
             "{protocol}: {code:?} {said}"
         );
     }
+}
+
+/// All of `young` has come, and waits for the older records of `t`.
+#[test]
+fn a_topic_that_is_deleted_while_its_records_wait_for_their_turn_is_no_success() {
+    let node = node_with_quick_heartbeats();
+    ok(&node, &["produce", "t"], lines(901..=200_000).as_bytes());
+    ok(&node, &["produce", "young"], b"young\n");
+    let mut member = member(&node, &["young", "-e", "--order", "time", "--protocol", "consumer", "-X", "max.partition.fetch.bytes=1"]);
+    member.expect("1\n");
+    ok(&node, &["topic", "delete", "young", "-y"], b"");
+    let state = || String::from_utf8(klog(&node, &["group", "describe", "g", "--json"], b"").stdout).unwrap();
+    until("the group has missed it", LONG, || (!state().contains("Stable")).then_some(()));
+    let mut rest = String::new();
+    member.stdout.read_to_string(&mut rest).unwrap();
+    let (code, _, said) = member.ended();
+    // It may be through before it hears of that.
+    assert!(rest.ends_with("young\n") || code == Some(1) && said.contains("topic 'young' does not exist"), "{code:?} {said}");
 }
 
 #[test]

@@ -2,9 +2,10 @@
 //! read: whoever writes on, whatever lies at the end (a marker, a gap that compaction left), reading comes to them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Isolation, Position};
-use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
+use klog::types::{Offset, TopicName, TopicPartition, WallMs};
 
 use super::options::Options;
 use super::{first_edge, partitions};
@@ -21,7 +22,7 @@ pub struct Plan {
     /// `None`: there is no end.
     to: Option<BTreeMap<TopicPartition, Offset>>,
     /// The topics that the beginnings and ends are of. They mean nothing in the next topic of that name.
-    topic_ids: BTreeMap<TopicName, TopicId>,
+    pub as_of: Arc<Cluster>,
     /// Whether the ends may lie behind the last records, and are waited for.
     awaits_ends: bool,
     /// Those that are read and not done.
@@ -96,8 +97,7 @@ impl Plan {
                 plan.pin(session, options, from, to, &ends)?;
             }
         }
-        let cluster = session.client.cluster();
-        plan.topic_ids = topics.iter().filter_map(|topic| Some((topic.clone(), cluster.topic_id(topic)?))).collect();
+        plan.as_of = session.client.cluster();
         if plan.known {
             plan.open.extend(tps.into_iter().filter(|tp| plan.from.contains_key(tp)));
         }
@@ -105,9 +105,9 @@ impl Plan {
     }
 
     /// What comes after the offsets given, without an end.
-    pub fn after(ends: &BTreeMap<TopicPartition, Offset>) -> Plan {
+    pub fn after(ends: &BTreeMap<TopicPartition, Offset>, as_of: Arc<Cluster>) -> Plan {
         let from = ends.iter().map(|(tp, end)| (tp.clone(), Position::At(*end))).collect();
-        Plan { from, open: ends.keys().cloned().collect(), known: true, ..Plan::default() }
+        Plan { from, open: ends.keys().cloned().collect(), known: true, as_of, ..Plan::default() }
     }
 
     /// Pins the ends. An end beyond the last record is waited for, unless `-e` says not to.
@@ -174,12 +174,17 @@ impl Plan {
 
     /// Whether a topic is another one than that for which the plan was made.
     pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
-        cluster.is_remade(topic, self.topic_ids.get(topic).copied())
+        cluster.is_remade(topic, self.as_of.topic_id(topic))
     }
 
     /// Whether a partition was read up to its end.
     pub fn is_finished(&self, tp: &TopicPartition) -> bool {
         self.finished.contains(tp)
+    }
+
+    /// Records of a partition were read and are not printed.
+    pub fn reopen(&mut self, tp: &TopicPartition) {
+        self.open.extend(self.finished.take(tp));
     }
 
     /// The group took a partition away. That is said twice to a member that is put out meanwhile.

@@ -194,9 +194,9 @@ impl Merge {
         if held_bytes < HELD_WITH_OVERSHOOT_BYTES_MAX { share.max(PARTITION_BYTES_MAX / asked_count.next_power_of_two()) } else { share }
     }
 
-    /// Drops what waits of a partition.
-    pub fn forget(&mut self, tp: &TopicPartition) {
-        self.waiting.remove(tp);
+    /// Drops what waits of a partition. Gives whether a record did.
+    pub fn forget(&mut self, tp: &TopicPartition) -> bool {
+        self.waiting.remove(tp).is_some_and(|queue| 0 < queue.bytes_len)
     }
 }
 

@@ -102,7 +102,7 @@ impl Reading<'_> {
         }
         for tp in partitions {
             self.ours.remove(tp);
-            self.forget(tp);
+            self.forget(tp, plan);
             plan.revoked(tp);
         }
     }

@@ -18,7 +18,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Position, Topics, try_together};
+use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::cmd::place;
@@ -98,8 +98,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     reading.consumer.show_control(options.control);
     let ended = session.wait(async {
         if let Some(windows) = windows {
-            let Some(ends) = reading.tail(windows, &options).await? else { return Ok(reading.outcome()) };
-            plan = Plan::after(&ends);
+            let Some(after) = reading.tail(windows, &options).await? else { return Ok(reading.outcome()) };
+            plan = after;
         }
         // The group says what its members read.
         if options.group.is_none() && !plan.has_end() {
@@ -211,7 +211,7 @@ impl Reading<'_> {
         if self.in_group {
             self.subscribe(options, topics).await?;
         } else {
-            self.assign(&plan.positions()).await?;
+            self.consumer.assign_more(&plan.positions(), &plan.as_of).await?;
             plan.unplaced().for_each(|tp| self.consumer.pause(tp));
         }
         // Whoever follows waits for as long as it takes.
@@ -316,13 +316,6 @@ impl Reading<'_> {
         if wants_all { Err(Failure::interrupted(format!("a signal came before the end, after {came}")).into()) } else { Ok(self.outcome()) }
     }
 
-    /// Reads these partitions, also those that were paused before.
-    async fn assign(&mut self, positions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
-        self.consumer.assign(positions).await?;
-        positions.iter().for_each(|(tp, _)| self.consumer.resume(tp));
-        Ok(())
-    }
-
     fn outcome(&self) -> Ended {
         if self.failed { Ended::Failed } else { Ended::Done }
     }
@@ -373,12 +366,12 @@ impl Reading<'_> {
     }
 
     /// Whatever is known of positions in a partition counts no more.
-    fn forget(&mut self, tp: &TopicPartition) {
+    fn forget(&mut self, tp: &TopicPartition, plan: &mut Plan) {
         self.first_ends.remove(tp);
         self.out.forget(tp);
         self.commits.forget(tp);
-        if let Some(merge) = &mut self.merge {
-            merge.forget(tp);
+        if self.merge.as_mut().is_some_and(|merge| merge.forget(tp)) {
+            plan.reopen(tp);
         }
     }
 
@@ -386,7 +379,7 @@ impl Reading<'_> {
     /// means nothing in it.
     fn remade(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> Result<(), ClientError> {
         for tp in partitions {
-            self.forget(tp);
+            self.forget(tp, plan);
             if plan.has_end() {
                 self.ours.remove(tp);
                 self.consumer.pause(tp);

@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 use std::time::Instant;
 
-use klog::client::{ClientError, Event, Isolation};
+use klog::client::{ClientError, Cluster, Event, Isolation};
 use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
 
+use super::ends::Plan;
 use super::handed::Until;
 use super::held::Held;
 use super::options::Options;
@@ -24,6 +26,8 @@ const FIRST_RECORDS_COUNT: usize = 10_000;
 pub struct Windows {
     count: usize,
     partitions: BTreeMap<TopicPartition, Window>,
+    /// The topics that they are of.
+    as_of: Arc<Cluster>,
 }
 
 struct Window {
@@ -58,7 +62,7 @@ impl Windows {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), Window::new(log_start, end)))
         };
-        Ok(Windows { count, partitions: tps.iter().filter_map(window).collect() })
+        Ok(Windows { count, partitions: tps.iter().filter_map(window).collect(), as_of: session.client.cluster() })
     }
 
     /// Chooses the next windows. Gives what to read in each partition that has to be read further back.
@@ -105,8 +109,8 @@ impl Windows {
         }
     }
 
-    /// The last of them, in order of time.
-    fn finish(self) -> (Vec<(TopicPartition, Held)>, BTreeMap<TopicPartition, Offset>) {
+    /// The last of them, in order of time, and what comes after them.
+    fn finish(self) -> (Vec<(TopicPartition, Held)>, Plan) {
         let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect();
         let mut all = Vec::new();
         for (tp, window) in self.partitions {
@@ -119,13 +123,13 @@ impl Windows {
         }
         all.sort_by(|a, b| (a.0, &a.1, a.2.offset).cmp(&(b.0, &b.1, b.2.offset)));
         let last = all.split_off(all.len().saturating_sub(self.count));
-        (last.into_iter().map(|(_, tp, held)| (tp, held)).collect(), ends)
+        (last.into_iter().map(|(_, tp, held)| (tp, held)).collect(), Plan::after(&ends, self.as_of))
     }
 }
 
 impl Reading<'_> {
     /// Prints the last records. Gives where to read on, if there is more to do.
-    pub async fn tail(&mut self, mut windows: Windows, options: &Options) -> anyhow::Result<Option<BTreeMap<TopicPartition, Offset>>> {
+    pub async fn tail(&mut self, mut windows: Windows, options: &Options) -> anyhow::Result<Option<Plan>> {
         self.consumer.give_up_after(Some(LEADERLESS_MAX));
         loop {
             let asked = windows.next();
@@ -161,7 +165,8 @@ impl Reading<'_> {
                 }
             }
         }
-        let (last, ends) = windows.finish();
+        self.consumer.unassign(&self.consumer.assignment());
+        let (last, after) = windows.finish();
         for (tp, held) in last {
             held.see(&tp, |row| self.printer.print_row(self.out.buffer(), row));
             let index = self.out.index(&tp);
@@ -170,7 +175,7 @@ impl Reading<'_> {
             }
         }
         self.hand_over(Until::Written)?;
-        Ok(if options.exit { None } else { Some(ends) })
+        Ok(if options.exit { None } else { Some(after) })
     }
 
     /// Keeps what came. Gives how far partitions were read.
@@ -209,7 +214,7 @@ impl Reading<'_> {
     /// A partition that cannot be read is as far as this window goes, and has no earlier one.
     fn give_up(&mut self, tp: TopicPartition, why: ClientError, windows: &mut Windows) -> anyhow::Result<(TopicPartition, Offset)> {
         windows.partitions.entry(tp.clone()).and_modify(|window| window.log_start = window.from);
-        self.fail(&tp, why, &mut super::Plan::default())?;
+        self.fail(&tp, why, &mut Plan::default())?;
         Ok((tp, Offset::new(i64::MAX).unwrap_or_default()))
     }
 }
@@ -224,7 +229,8 @@ mod tests {
     fn records_read(time_of: fn(i32, i64) -> i64) -> usize {
         let end = Offset::new(2_000).unwrap();
         let window = || Window::new(Offset::ZERO, end);
-        let mut windows = Windows { count: 1_000, partitions: (0..500).map(|partition| (tp(partition), window())).collect() };
+        let mut windows =
+            Windows { count: 1_000, partitions: (0..500).map(|partition| (tp(partition), window())).collect(), as_of: Arc::default() };
         let mut read_count = 0;
         while let Some(asked) = Some(windows.next()).filter(|asked| !asked.is_empty()) {
             for (tp, range) in asked {
