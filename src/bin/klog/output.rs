@@ -86,7 +86,7 @@ pub fn shown(written: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// Whether this is a pipe or a socket that nobody reads any more. It has that to tell, though nothing is written.
+/// Whether this is a pipe or a socket with nobody at its other end any more. It has that to tell, though nothing is written or read.
 pub fn is_abandoned(pipe: &impl AsFd) -> bool {
     let mut fds = [PollFd::new(pipe, PollFlags::empty())];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };

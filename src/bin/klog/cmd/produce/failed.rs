@@ -3,16 +3,22 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use nix::libc::PIPE_BUF;
+
+use crate::output::{behind, is_abandoned};
 
 /// Where records that were not stored are kept.
 pub struct FailedFile {
     path: PathBuf,
     file: BufWriter<File>,
     earlier: Earlier,
+    /// Whether the input is stdin.
+    reads_stdin: bool,
+    /// Whoever wrote to that went on after the earlier content had lost its name, and may have looked for it in vain (`cat new failed`).
+    may_be_missed: bool,
     /// The first failure to write.
     broken: Option<io::Error>,
 }
@@ -39,11 +45,12 @@ pub enum Came {
 
 impl FailedFile {
     /// Opens it, so that a wrong name fails before anything is read.
-    pub fn open(path: &Path) -> io::Result<FailedFile> {
+    pub fn open(path: &Path, reads_stdin: bool) -> io::Result<FailedFile> {
         let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
         // No more at a time than a pipe takes whole: it may be stdout.
         let file = BufWriter::with_capacity(PIPE_BUF, File::options().write(true).create(true).truncate(!is_old).open(path)?);
-        Ok(FailedFile { path: path.to_owned(), file, earlier: if is_old { Earlier::InPlace } else { Earlier::Nothing }, broken: None })
+        let earlier = if is_old { Earlier::InPlace } else { Earlier::Nothing };
+        Ok(FailedFile { path: path.to_owned(), file, earlier, reads_stdin, may_be_missed: false, broken: None })
     }
 
     /// Adds a line.
@@ -64,7 +71,7 @@ impl FailedFile {
         self.flush();
         match (self.broken, self.earlier) {
             (Some(error), _) => Err(error),
-            (None, Earlier::Aside(aside)) if came == Came::Through => fs::remove_file(aside).map(|()| None),
+            (None, Earlier::Aside(aside)) if came == Came::Through && !self.may_be_missed => fs::remove_file(aside).map(|()| None),
             (None, Earlier::Aside(aside)) => Ok(Some(aside)),
             (None, Earlier::Nothing | Earlier::InPlace) => Ok(None),
         }
@@ -81,6 +88,7 @@ impl FailedFile {
         if !matches!(self.earlier, Earlier::InPlace) {
             return Ok(());
         }
+        self.may_be_missed = self.reads_stdin && stdin_has_writer();
         let mode = self.path.metadata().map_or(0o600, |old| old.mode());
         let names = std::iter::once("before".to_owned()).chain((2..).map(|number: u64| format!("before{number}")));
         let free = names.map(|name| self.path.with_added_extension(name)).find(|aside| aside.symlink_metadata().is_err());
@@ -94,4 +102,10 @@ impl FailedFile {
         self.earlier = aside.map_or(Earlier::Nothing, Earlier::Aside);
         Ok(())
     }
+}
+
+/// Whether stdin is a pipe that somebody still holds open.
+fn stdin_has_writer() -> bool {
+    let stdin = io::stdin();
+    behind(&stdin).is_ok_and(|found| found.file_type().is_fifo()) && !is_abandoned(&stdin)
 }
