@@ -191,13 +191,15 @@ fn settings_of_a_deleted_topic_are_not_those_of_the_next_of_its_name() {
     drop(mirror);
     // Another run cannot know who has set it.
     ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
-    Follower::start(from.address(), &to).says("topic 't' has cleanup.policy=compact in the target alone");
+    Follower::start(from.address(), &to).says("topic 't' has cleanup.policy=compact in the target, and keeps less");
 }
 
 #[test]
-fn a_source_that_is_made_again_between_two_looks_is_told() {
+fn a_source_that_is_made_again_between_two_looks_is_told_and_has_its_own_settings() {
     let (from, to) = (Node::start(), Node::start());
-    ok(&from, &["produce", "t"], b"1\n");
+    // Its settings would refuse the next record, which has no key.
+    ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
+    ok(&from, &["produce", "t", "-k", "key"], b"1\n");
     let mut mirror = Follower::start(from.address(), &to);
     until_it_has(&to, "t", "1\n");
     let pid = Pid::from_raw(mirror.child.id().try_into().unwrap());

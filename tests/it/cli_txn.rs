@@ -357,6 +357,17 @@ fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
 }
 
 #[test]
+fn a_copy_says_where_keys_part_because_its_source_has_grown() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "a", "-p", "2"], b"");
+    ok(&node, &["produce", "a", "-p", "0", "-k", "key"], b"1\n");
+    let warns = || String::from_utf8(klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"").stderr).unwrap().contains("a has grown");
+    assert_eq!([warns(), warns()], [false, false]);
+    ok(&node, &["topic", "grow", "a", "+1"], b"");
+    assert!(warns());
+}
+
+#[test]
 fn an_offset_behind_an_open_transaction_is_where_reading_begins() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t"], b"");

@@ -300,7 +300,7 @@ impl Mirror {
 
     /// Topics that were made, and partitions that were added, since it began are taken in, but for those of `left`.
     fn take_in(&self, relay: &mut Relay<'_>, later: Later<'_>, left: &BTreeSet<TopicName>) -> anyhow::Result<()> {
-        self.change_settings()?;
+        self.change_settings(&std::mem::take(&mut relay.remade))?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let read = relay.partitions();
         let is_new = |topic: &TopicInfo| {

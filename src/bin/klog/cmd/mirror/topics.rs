@@ -111,14 +111,24 @@ impl Mirror {
         // Nothing is set again that is so already: brokers before 2.3 cannot change single settings. Where the target does not say, all are set.
         let mut before = own_settings(client, &topic.name).await.unwrap_or_default();
         let given = self.settings_given(&topic.name);
-        for (name, value) in before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)) {
-            // An earlier run may have set it, for an earlier topic of that name.
-            if name == "cleanup.policy" && value.contains("compact") {
-                self.talk
-                    .warn(format!("topic '{}' has {name}={value} in the target alone: there it keeps one record of each key", topic.name));
+        let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
+        self.tell_what_it_drops(&topic.name, alone).await;
+        Ok(self.change(&topic.name, &before, &new.configs).await?)
+    }
+
+    /// Of the settings that the target alone has. Somebody may have meant them, or an earlier run made them for an earlier topic of that name.
+    async fn tell_what_it_drops(&self, topic: &TopicName, alone: Settings) {
+        if alone.is_empty() {
+            return;
+        }
+        for entry in self.from.client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default() {
+            let (name, source) = (entry.name, entry.value.unwrap_or_default());
+            if let Some(target) = alone.get(&name).filter(|target| keeps_less(&name, target, &source)) {
+                self.talk.warn(format!(
+                    "topic '{topic}' has {name}={target} in the target, and keeps less there than with the source's {source}"
+                ));
             }
         }
-        Ok(self.change(&topic.name, &before, &new.configs).await?)
     }
 
     /// Does in the target what was done in the source. What the target alone has stays: somebody may have meant it.
@@ -155,10 +165,11 @@ impl Mirror {
         }
     }
 
-    /// Takes over what was set, and taken back, since topics were looked at last.
-    pub(super) fn change_settings(&self) -> anyhow::Result<()> {
+    /// Takes over what was set, and taken back, since topics were looked at last; those that are `urgent` do not wait for their turn.
+    pub(super) fn change_settings(&self, urgent: &BTreeSet<TopicName>) -> anyhow::Result<()> {
         let mut looked_at = self.settings.borrow_mut();
-        for _ in 0..looked_at.len().min(SETTINGS_AT_ONCE) {
+        looked_at.make_contiguous().sort_by_key(|(topic, _)| !urgent.contains(topic));
+        for _ in 0..looked_at.len().min(SETTINGS_AT_ONCE.max(urgent.len())) {
             let Some((topic, before)) = looked_at.pop_front() else { break };
             let now = self.from.wait(own_settings(&self.from.client, &topic));
             let changed = now.and_then(|now| self.to.wait(self.change(&topic, &before, &now)).map(|()| now));
@@ -187,5 +198,31 @@ impl Mirror {
         let (left, kept): (Vec<_>, Vec<_>) = self.settings.take().into_iter().partition(|(topic, _)| topics.contains(topic));
         self.settings.replace(kept.into());
         self.left_settings.borrow_mut().extend(left.into_iter().filter(|(_, settings)| !settings.is_empty()));
+    }
+}
+
+/// Whether a setting has a topic delete records that it would keep with the other value.
+fn keeps_less(name: &str, value: &str, other: &str) -> bool {
+    // Below 0 there is no limit.
+    let limit = |text: &str| text.parse().unwrap_or(u64::MAX);
+    match name {
+        "cleanup.policy" => value.split(',').any(|policy| !other.contains(policy.trim())),
+        "retention.ms" | "retention.bytes" => limit(value) < limit(other),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_keeps_less() {
+        for (name, less, more) in
+            [("cleanup.policy", "compact,delete", "compact"), ("retention.ms", "9", "10"), ("retention.bytes", "0", "-1")]
+        {
+            assert!(keeps_less(name, less, more) && !keeps_less(name, more, less) && !keeps_less(name, less, less), "{name}");
+        }
+        assert!(!keeps_less("segment.ms", "1", "2"));
     }
 }

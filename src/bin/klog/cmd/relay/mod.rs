@@ -60,7 +60,7 @@ pub struct Route {
 pub enum Pumped {
     /// Everything up to the ends was handed over.
     Done,
-    /// The time was over.
+    /// The time was over, or a source was made again: its target may need other settings first.
     Time,
     /// A signal.
     Stopped,
@@ -99,6 +99,8 @@ pub struct Relay<'a> {
     follows: bool,
     /// Topics that were deleted while they were followed.
     gone: BTreeSet<TopicName>,
+    /// Those that were made again meanwhile.
+    pub remade: BTreeSet<TopicName>,
     /// Bytes of keys and values that were handed over.
     pub bytes: u64,
     /// With transactions: the group in which each of them keeps how far it came.
@@ -136,6 +138,7 @@ impl<'a> Relay<'a> {
             open: BTreeSet::new(),
             follows: false,
             gone: BTreeSet::new(),
+            remade: BTreeSet::new(),
             bytes: 0,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
@@ -247,10 +250,12 @@ impl<'a> Relay<'a> {
                     if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
                         return Err(ClientError::Remade { tp: tp.clone() }.into());
                     }
-                    for topic in BTreeSet::from_iter(tps.iter().map(|tp| &tp.topic)) {
+                    for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
                         self.talk
                             .note(format!("{topic} was deleted and made again in the source: what was not read of it by then is gone"));
+                        self.remade.insert(topic);
                     }
+                    return Ok(Pumped::Time);
                 }
                 // Only groups have them.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}

@@ -105,6 +105,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     relay.lead(&routes)?;
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_of(&session, earlier, &to)?;
+    // Each run notes all partitions that the source has.
+    let earlier_count = before.keys().filter(|tp| tp.topic == from).count();
+    if 0 < earlier_count && keeps_partitions != (earlier_count == target_partitions) {
+        talk.warn(format!(
+            "{from} has grown since the last run: records may now go to other partitions of {to} than earlier ones of their keys"
+        ));
+    }
     let isolation: Isolation = session.client.config().consumer.isolation;
     let ends = Ends::read_as(&session, &tps, isolation)?.whole()?;
     ends.tell_held_back(&written, talk);
