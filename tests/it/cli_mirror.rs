@@ -40,6 +40,14 @@ impl Follower {
         Follower { child, says }
     }
 
+    /// It stands still meanwhile.
+    fn misses(&self, meanwhile: impl FnOnce()) {
+        let pid = Pid::from_raw(self.child.id().cast_signed());
+        kill(pid, Signal::SIGSTOP).unwrap();
+        meanwhile();
+        kill(pid, Signal::SIGCONT).unwrap();
+    }
+
     #[track_caller]
     fn says(&mut self, words: &str) {
         assert!(self.says.any(|line| line.contains(words)), "it never says {words:?}");
@@ -202,16 +210,32 @@ fn a_source_that_is_made_again_between_two_looks_is_told_and_has_its_own_setting
     ok(&from, &["produce", "t", "-k", "key"], b"1\n");
     let mut mirror = Follower::start(from.address(), &to);
     until_it_has(&to, "t", "1\n");
-    let pid = Pid::from_raw(mirror.child.id().try_into().unwrap());
-    kill(pid, Signal::SIGSTOP).unwrap();
-    ok(&from, &["topic", "delete", "t", "-y"], b"");
-    ok(&from, &["produce", "t"], b"2\n");
-    kill(pid, Signal::SIGCONT).unwrap();
+    mirror.misses(|| {
+        ok(&from, &["topic", "delete", "t", "-y"], b"");
+        ok(&from, &["produce", "t"], b"2\n");
+    });
     // A commit may be the first to hear of it.
     assert!(
         mirror.says.any(|line| line.contains("t was deleted and made again in the source") || line.contains("deleted in the source: t"))
     );
     until_it_has(&to, "t", "1\n2\n");
+}
+
+/// It is left for its missing partition, and taken in again from its start.
+#[test]
+fn a_source_that_is_made_again_with_fewer_partitions_is_mirrored_once() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&from, &["produce", "t", "-p", "0"], b"1\n");
+    let mut mirror = Follower::start(from.address(), &to);
+    until_it_has(&to, "t", "1\n");
+    mirror.misses(|| {
+        ok(&from, &["topic", "delete", "t", "-y"], b"");
+        ok(&from, &["produce", "t"], b"2\n");
+    });
+    mirror.says("new in the source: t");
+    ok(&from, &["produce", "t"], b"3\n");
+    until_it_has(&to, "t", "1\n2\n3\n");
 }
 
 #[test]

@@ -448,7 +448,7 @@ impl Mirror {
         // One that was made again with fewer partitions is left, too. Those go on from here, so nothing of them is stored meanwhile.
         if let Ok(now) = self.from.wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned())))) {
             left.retain(|tp, (_, trail)| now.topics.get(&tp.topic).is_some_and(|topic| topic.id.is_some() && topic.id == trail.topic));
-            left.keys().for_each(|tp| relay.write_no_more(&tp.topic));
+            relay.write_no_more_of(&now);
             drop(self.commit(&left));
         }
         self.leave_settings(topics);

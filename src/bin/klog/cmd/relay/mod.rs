@@ -378,8 +378,17 @@ impl<'a> Relay<'a> {
     }
 
     /// What was read ahead of this topic is not stored, until it is taken in again: it will be read again then.
-    pub fn write_no_more(&mut self, topic: &TopicName) {
+    fn write_no_more(&mut self, topic: &TopicName) {
         self.writers.remove(topic);
+    }
+
+    /// The same for the topics that `source` shows, as far as it is those that were read and not earlier ones of their names.
+    pub fn write_no_more_of(&mut self, source: &Cluster) {
+        for tp in self.consumer.assignment() {
+            if source.topic_id(&tp.topic).is_some_and(|id| self.consumer.topic_id(&tp) == Some(id)) {
+                self.write_no_more(&tp.topic);
+            }
+        }
     }
 
     /// How many records were stored.
