@@ -9,7 +9,7 @@ use super::record::Record;
 use super::staged::Staged;
 use super::state::{Group, Phase};
 use super::turn::{Then, Turn};
-use crate::types::limits::COMMIT_BYTES_MAX;
+use crate::types::limits::{COMMIT_BYTES_MAX, COORDINATOR_BATCH_BYTES_MAX, TOPIC_NAME_LEN_MAX};
 use crate::types::{LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs};
 
 /// About what the record of an offset takes beside its texts.
@@ -189,7 +189,7 @@ impl Group {
         let reply = Reply::DeleteOffsets(Ok(answers));
         match records.is_empty() {
             true => turn.reply(ticket, reply),
-            false => turn.append(records, Then::Reply(ticket, reply)),
+            false => self.append_tombstones(turn, records, Then::Reply(ticket, reply)),
         }
     }
 
@@ -207,7 +207,16 @@ impl Group {
         partitions.extend(turn.appends.partitions(&self.id).cloned());
         let mut records: Vec<Record> = partitions.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         records.extend(self.die());
-        turn.append(records, Then::Reply(ticket, Reply::Delete(Ok(()))));
+        self.append_tombstones(turn, records, Then::Reply(ticket, Reply::Delete(Ok(()))));
+    }
+
+    /// All or none of them where a batch holds them, which it does unless the group's name has thousands of bytes.
+    fn append_tombstones(&self, turn: &mut Turn<'_>, mut records: Vec<Record>, then: Then) {
+        let count_max = COORDINATOR_BATCH_BYTES_MAX / (RECORD_BYTES + self.id.len() + TOPIC_NAME_LEN_MAX);
+        while count_max < records.len() {
+            turn.append(records.drain(..count_max).collect(), Then::Nothing);
+        }
+        turn.append(records, then);
     }
 
     /// The records that forget what is past its time: offsets, and the group itself when nothing is left of it.

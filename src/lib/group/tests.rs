@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::types::script::check_all;
-use crate::types::{PartitionIndex, TopicName, TopicPartition, WallMs};
+use crate::types::{GroupId, PartitionIndex, TopicName, TopicPartition, WallMs};
 use crate::wire::consumer_protocol::Subscription;
 
 #[test]
@@ -183,4 +183,25 @@ fn who_may_commit_in_which_state() {
             assert_eq!(answer.map(|each| assert_eq!(each, [Ok(())])), expected, "{who} in {state:?}");
         }
     }
+}
+
+/// Each of them repeats the name.
+#[test]
+fn the_tombstones_of_a_group_with_a_long_name_fit_into_batches() {
+    let mut stage = Stage { groups: Groups::new(Arc::new(GroupRules::default())), ticket: 0 };
+    let group = GroupId::from("g".repeat(32_000));
+    let topic = TopicName::new("t").expect("a name");
+    for partition in (0..5_000).filter_map(PartitionIndex::new) {
+        let committed =
+            Committed { offset: 5, leader_epoch: None, metadata: "".into(), committed_at: WallMs(0), expires_at: None, topic_id: None };
+        let offsets = vec![OffsetToCommit { partition: TopicPartition { topic: topic.clone(), partition }, committed }];
+        let whom = Whom { group: group.clone(), ..whom(None, -1) };
+        let commit = CommitOffsets { producer_id: None, whom, knows_missing_groups: true, retention_ms: None, offsets };
+        assert!(matches!(stage.step(|ticket| Event::Commit(ticket, commit)), Some(Reply::Commit(Ok(_)))));
+    }
+    let mut effects = Vec::new();
+    stage.groups.step(Now::default(), Event::Delete(0, group.clone()), &mut effects);
+    let counts: Vec<usize> = effects.iter().map(|effect| if let Effect::Append(_, records) = effect { records.len() } else { 0 }).collect();
+    assert!(5_000 <= counts.iter().sum::<usize>(), "{counts:?}");
+    assert!(counts.iter().all(|count| count * group.len() < crate::types::limits::COORDINATOR_BATCH_BYTES_MAX), "{counts:?}");
 }
