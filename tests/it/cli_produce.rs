@@ -320,15 +320,17 @@ fn a_run_that_is_broken_off_keeps_what_failed_before_and_since() {
 /// As with `cat new failed | klog produce --failed failed`.
 #[test]
 fn what_failed_before_stays_where_a_pipe_may_have_come_too_late_for_it() {
-    let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
-    let failed = folder.path().join("failed");
-    fs::write(&failed, "before\n").unwrap();
-    let (child, mut stdin) = start(&node, &["-J", "--failed", failed.to_str().unwrap()]);
-    stdin.write_all(b"no json\n").unwrap();
-    until("it is in the file", LONG, || fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(()));
-    drop(stdin);
-    assert!(ended(child).1.contains("failed.before"));
-    assert_eq!(fs::read_to_string(folder.path().join("failed.before")).unwrap(), "before\n");
+    for input in [&[][..], &["-l", "/dev/stdin"]] {
+        let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
+        let failed = folder.path().join("failed");
+        fs::write(&failed, "before\n").unwrap();
+        let (child, mut stdin) = start(&node, &[&["-J", "--failed", failed.to_str().unwrap()], input].concat());
+        stdin.write_all(b"no json\n").unwrap();
+        until("it is in the file", LONG, || fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(()));
+        drop(stdin);
+        assert!(ended(child).1.contains("failed.before"), "{input:?}");
+        assert_eq!(fs::read_to_string(folder.path().join("failed.before")).unwrap(), "before\n");
+    }
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! The file of `--failed`. What an earlier run left in it may be this run's input, through a pipe: that is not thrown away before the input has
 //! been read to its end. Must never know what the lines say.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use nix::libc::PIPE_BUF;
 
+use super::options::Input;
 use crate::output::{behind, is_abandoned};
 
 /// Where records that were not stored are kept.
@@ -15,9 +16,8 @@ pub struct FailedFile {
     path: PathBuf,
     file: BufWriter<File>,
     earlier: Earlier,
-    /// Whether the input is stdin.
-    reads_stdin: bool,
-    /// Whoever wrote to that went on after the earlier content had lost its name, and may have looked for it in vain (`cat new failed`).
+    input: Input,
+    /// Whoever wrote the input went on after the earlier content had lost its name, and may have looked for it in vain (`cat new failed`).
     may_be_missed: bool,
     /// The first failure to write.
     broken: Option<io::Error>,
@@ -45,16 +45,17 @@ pub enum Came {
 
 impl FailedFile {
     /// Opens it, so that a wrong name fails before anything is read.
-    pub fn open(path: &Path, reads_stdin: bool) -> io::Result<FailedFile> {
+    pub fn open(path: &Path, input: &Input) -> io::Result<FailedFile> {
         let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
         // No more at a time than a pipe takes whole: it may be stdout.
         let file = BufWriter::with_capacity(PIPE_BUF, File::options().write(true).create(true).truncate(!is_old).open(path)?);
         let earlier = if is_old { Earlier::InPlace } else { Earlier::Nothing };
-        Ok(FailedFile { path: path.to_owned(), file, earlier, reads_stdin, may_be_missed: false, broken: None })
+        Ok(FailedFile { path: path.to_owned(), file, earlier, input: input.clone(), may_be_missed: false, broken: None })
     }
 
     /// Adds a line.
     pub fn keep(&mut self, line: &[u8]) {
+        self.may_be_missed |= matches!(self.earlier, Earlier::InPlace) && has_writer(&self.input);
         self.attempt(|failed| failed.begin_anew().and_then(|()| failed.file.write_all(line)));
     }
 
@@ -88,7 +89,6 @@ impl FailedFile {
         if !matches!(self.earlier, Earlier::InPlace) {
             return Ok(());
         }
-        self.may_be_missed = self.reads_stdin && stdin_has_writer();
         let mode = self.path.metadata().map_or(0o600, |old| old.mode());
         let names = std::iter::once("before".to_owned()).chain((2..).map(|number: u64| format!("before{number}")));
         let free = names.map(|name| self.path.with_added_extension(name)).find(|aside| aside.symlink_metadata().is_err());
@@ -104,8 +104,12 @@ impl FailedFile {
     }
 }
 
-/// Whether stdin is a pipe that somebody still holds open.
-fn stdin_has_writer() -> bool {
-    let stdin = io::stdin();
-    behind(&stdin).is_ok_and(|found| found.file_type().is_fifo()) && !is_abandoned(&stdin)
+/// Whether some of the input is a pipe or a socket that somebody may still write to.
+fn has_writer(input: &Input) -> bool {
+    let is_written = |found: io::Result<Metadata>| found.is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket());
+    let stdin = || is_written(behind(&io::stdin())) && !is_abandoned(&io::stdin());
+    match input {
+        Input::Stdin => stdin(),
+        Input::Files(files) => files.iter().any(|path| if path.as_os_str() == "-" { stdin() } else { is_written(path.metadata()) }),
+    }
 }

@@ -44,7 +44,7 @@ pub struct Options {
 }
 
 /// Where the bytes come from.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Input {
     Stdin,
     Files(Vec<PathBuf>),

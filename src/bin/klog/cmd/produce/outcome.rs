@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::failed::{Came, FailedFile};
 use super::onlooker::Onlooker;
-use super::options::{Input, Options};
+use super::options::Options;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 use crate::text::format::Format;
@@ -76,11 +76,7 @@ fn number_of(tag: u64) -> u64 {
 impl Outcome {
     /// Opens the files that the flags name.
     pub fn new(options: &Options, onlooker: Option<Onlooker>, talk: Talk) -> anyhow::Result<Outcome> {
-        let reads_stdin = match &options.input {
-            Input::Stdin => true,
-            Input::Files(files) => files.iter().any(|path| path.as_os_str() == "-"),
-        };
-        let open = |path| FailedFile::open(path, reads_stdin).with_context(|| path.display().to_string());
+        let open = |path| FailedFile::open(path, &options.input).with_context(|| path.display().to_string());
         let state = State {
             settled: 0,
             stored: 0,
