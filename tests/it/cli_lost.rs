@@ -38,7 +38,10 @@ fn what_the_first_try_did_is_no_failure_of_the_second() {
     let watched = Watched::start();
     ok(&watched.node, &["produce", "t"], b"x\n");
     check(&watched.node, &["consume", "t", "-g", "g", "-c", "1"], "x\n");
+    let mut member = Following::start(&watched.node, &["t", "-g", "kicked"]);
+    member.expect("x\n");
     for (api, words, code, says) in [
+        (ApiKey::LeaveGroup, "group kick kicked --all -y", 0, ""),
         (ApiKey::CreatePartitions, "topic grow t +2", 0, ""),
         (ApiKey::ListGroups, "group list", 0, ""),
         (ApiKey::DeleteGroups, "group delete g -y", 0, ""),

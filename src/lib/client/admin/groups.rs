@@ -476,9 +476,11 @@ impl Admin {
                 Some(member) if r.error_code == 0 => member.error_code,
                 Some(_) | None => r.error_code,
             };
-            let done = self.client.at_coordinator(group, &request, code).await;
+            let (of, unsure) = (Coordinated::Group(group.to_owned()), AtomicBool::new(false));
+            let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
             let subject = || format!("{}, member '{}'", subject(group), member.id);
-            each.push((member.id.clone(), done.and_then(|response| ClientError::check(subject, code(&response), None))));
+            let done = done.and_then(|response| ClientError::check(subject, code(&response), None));
+            each.push((member.id.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::UnknownMemberId)));
         }
         Ok(each)
     }
