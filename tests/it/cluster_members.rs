@@ -250,6 +250,20 @@ fn a_signal_ends_a_question() {
     }
 }
 
+#[test]
+fn moves_that_were_agreed_to_are_not_those_of_the_next_topic_of_that_name() {
+    let place = Place::new();
+    place.cluster("up -d -n 2 --port auto").good();
+    place.words("topic create t -r 2").good();
+    let mut asking = Terminal::start(place.command(&["topic", "replicas", "t", "-r", "1"]));
+    asking.shows("[y/N]");
+    place.words("topic delete t -y").good();
+    place.words("topic create t -r 2").good();
+    asking.press("y\n");
+    asking.shows("was open");
+    assert_eq!(asking.ended(), Some(1));
+}
+
 /// Somebody is asked and goes for a coffee.
 #[test]
 fn a_question_keeps_no_other_command_waiting() {

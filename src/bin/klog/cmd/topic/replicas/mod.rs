@@ -195,7 +195,7 @@ fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk:
         moves.iter().for_each(|each| add(report, each, "would be taken back"));
         return Ok(());
     }
-    session.confirm(talk, &format!("Take {} moves back?", moves.len()), matches.get_flag("yes"))?;
+    confirm(session, &format!("Take {} moves back?", moves.len()), &moves, matches, talk)?;
     let asked: Vec<_> = moves.iter().map(|each| (each.tp.clone(), None)).collect();
     for (each, (_, outcome)) in moves.iter().zip(session.wait(admin.reassign(&asked))?) {
         match outcome {
@@ -204,6 +204,10 @@ fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk:
         }
     }
     Ok(())
+}
+
+fn confirm(session: &Session, question: &str, moves: &[Move], matches: &ArgMatches, talk: Talk) -> Result<(), Failure> {
+    session.confirm_about(talk, question, matches.get_flag("yes"), &moves.iter().map(|each| each.tp.topic.as_str()).collect())
 }
 
 fn do_moves(
@@ -221,7 +225,7 @@ fn do_moves(
     if moves.is_empty() {
         return Ok(());
     }
-    session.confirm(talk, &format!("Move the replicas of {}?", count_of(moves.len() as u64, "partition")), matches.get_flag("yes"))?;
+    confirm(session, &format!("Move the replicas of {}?", count_of(moves.len() as u64, "partition")), moves, matches, talk)?;
     // Who ends the command may take it for the end of the moves.
     let stop = Stop::install(talk)?;
     let started = start(session, moves, report)?;
