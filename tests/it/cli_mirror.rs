@@ -238,6 +238,35 @@ fn a_source_that_is_made_again_with_fewer_partitions_is_mirrored_once() {
     until_it_has(&to, "t", "1\n2\n3\n");
 }
 
+/// Its reader gives the missing partition up while nothing else gets on.
+#[test]
+fn a_source_that_comes_back_with_fewer_partitions_while_the_target_is_away_ends_no_mirror() {
+    let (from, to) = (Watched::start(), Node::start());
+    ok(&from.node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&from.node, &["produce", "t", "-p", "0"], b"1\n");
+    let arguments = ["mirror", &from.address, to.address(), "--follow", "-X", "metadata.max.age.ms=100"];
+    let mut mirror = Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(arguments));
+    until_it_has(&to, "t", "1\n");
+    to.signal(Signal::SIGSTOP);
+    // The mirror waits until this is stored.
+    ok(&from.node, &["produce", "t", "-p", "0"], b"2\n");
+    let asks = |api| {
+        from.before(api, |_, _| ());
+        until("it asks the source", LONG, || from.is_over().then_some(()));
+    };
+    [ApiKey::Fetch; 2].into_iter().for_each(asks);
+    ok(&from.node, &["topic", "delete", "t", "-y"], b"");
+    ok(&from.node, &["produce", "t"], b"3\n");
+    // A partition is missed for five seconds before it is given up.
+    let began = Instant::now();
+    while began.elapsed().as_secs() < 7 {
+        asks(ApiKey::Metadata);
+    }
+    to.signal(Signal::SIGCONT);
+    mirror.says("new in the source: t");
+    until("it is mirrored", LONG, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(b"3\n").then_some(()));
+}
+
 #[test]
 fn a_target_that_is_made_again_gets_everything() {
     let (from, to) = (Node::start(), Node::start());

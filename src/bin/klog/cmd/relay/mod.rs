@@ -232,7 +232,9 @@ impl<'a> Relay<'a> {
                     self.write(&fetched)?;
                     self.reached(fetched.tp(), fetched.next_offset());
                 }
-                Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } }) if self.end(&tp).is_none() => {
+                Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. } })
+                    if self.end(&tp).is_none() =>
+                {
                     // One that was left already may still be told.
                     if self.ends.contains_key(&tp) {
                         self.gone.insert(tp.topic);
