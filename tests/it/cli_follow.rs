@@ -181,6 +181,26 @@ fn who_stood_by_while_a_topic_was_made_again_goes_on_where_the_group_is() {
     second.expect("c\n");
 }
 
+/// To the coordinator the new partition is nobody's, and the member with the first name gets it. The other one hears of that with its next heartbeat.
+#[test]
+fn who_had_a_partition_does_not_read_that_of_the_next_topic_unasked() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n");
+    let flags = ["-g", "g", "--protocol", "consumer", "-X", "group.remote.assignor=range", "-X", "metadata.max.age.ms=50"];
+    let member = |id| Following::start(&node, &[&["t", "--instance-id", id][..], &flags].concat());
+    let mut old = member("z");
+    old.expect("1\n");
+    old.signal(Signal::SIGSTOP);
+    remake(&node, "t", "a\n");
+    let mut new = member("a");
+    new.expect("a\n");
+    old.signal(Signal::SIGCONT);
+    let state = || String::from_utf8(ok(&node, &["group", "list"], b"")).unwrap();
+    until("it has heard", LONG, || state().contains("Stable").then_some(()));
+    old.signal(Signal::SIGINT);
+    assert_eq!(old.ended().1, "");
+}
+
 /// Partition 1 needs no second window, so it is not being read when the topic is made again.
 #[test]
 fn the_ends_of_a_tail_are_none_in_the_next_topic_of_that_name() {

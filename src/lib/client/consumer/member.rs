@@ -43,6 +43,8 @@ pub(super) struct Member {
     epoch: Option<i32>,
     interval: Duration,
     owned: BTreeSet<TopicPartition>,
+    /// The topics that they are of.
+    ids: Ids,
     /// What the coordinator wants us to have, until it is so.
     target: Option<Vec<ResponseTopicPartition>>,
     /// The caller knows what it has.
@@ -52,6 +54,8 @@ pub(super) struct Member {
     unheard: bool,
     failures: u32,
 }
+
+type Ids = BTreeMap<TopicName, TopicId>;
 
 /// Why a member cannot go on as it is.
 enum Step {
@@ -76,6 +80,7 @@ impl Member {
     pub(super) fn new(client: Client, board: Arc<Board>, group: String, wanted: Wanted) -> Member {
         let mut random = [0; 16];
         getrandom::fill(&mut random).expect("the system always has randomness");
+        board.state().is_given_by_id = true;
         Member {
             client,
             board,
@@ -86,6 +91,7 @@ impl Member {
             epoch: None,
             interval: Duration::ZERO,
             owned: BTreeSet::new(),
+            ids: Ids::new(),
             target: None,
             told: false,
             joined: Instant::now(),
@@ -153,8 +159,10 @@ impl Member {
 
     /// Makes what we have what the coordinator wants us to have.
     async fn take_over(&mut self, target: Vec<ResponseTopicPartition>) -> Result<(), Step> {
-        let (assigned, unknown) = self.names(&target).await.map_err(Step::Retry)?;
-        let revoked: BTreeSet<TopicPartition> = self.owned.difference(&assigned).cloned().collect();
+        let (assigned, ids) = self.names(&target).await.map_err(Step::Retry)?;
+        let unknown = ids.len() < target.len();
+        let is_kept = |tp: &TopicPartition| assigned.contains(tp) && ids.get(&tp.topic) == self.ids.get(&tp.topic);
+        let revoked: BTreeSet<TopicPartition> = self.owned.iter().filter(|tp| !is_kept(tp)).cloned().collect();
         if !revoked.is_empty() {
             let read = self.readable(&revoked);
             if !read.is_empty() {
@@ -169,11 +177,12 @@ impl Member {
         let added: BTreeSet<TopicPartition> = assigned.difference(&self.owned).cloned().collect();
         let read = self.readable(&added);
         self.owned.extend(added);
+        self.ids = ids;
         if !read.is_empty() {
             self.told = true;
             let mut state = self.board.state();
             for tp in &read {
-                state.add(tp, Position::Committed);
+                state.add_of(tp, Position::Committed, self.ids.get(&tp.topic).copied());
             }
             state.tell(Event::Assigned(read));
             drop(state);
@@ -197,8 +206,8 @@ impl Member {
         partitions.iter().filter(|tp| !(by_pattern && is_internal(tp))).cloned().collect()
     }
 
-    /// The coordinator speaks of topics by their ids. Gives also whether one has no name yet.
-    async fn names(&self, target: &[ResponseTopicPartition]) -> Result<(BTreeSet<TopicPartition>, bool), ClientError> {
+    /// The coordinator speaks of topics by their ids. Those that have no name yet are left out.
+    async fn names(&self, target: &[ResponseTopicPartition]) -> Result<(BTreeSet<TopicPartition>, Ids), ClientError> {
         let known = || -> BTreeMap<TopicId, TopicName> {
             let cluster = self.client.cluster();
             cluster.topics.values().filter_map(|topic| Some((topic.id?, topic.name.clone()))).collect()
@@ -215,16 +224,14 @@ impl Member {
             names = known();
         }
         let mut assigned = BTreeSet::new();
-        let mut unknown = false;
+        let mut ids = Ids::new();
         for topic in target {
-            let Some(name) = names.get(&topic.topic_id) else {
-                unknown = true;
-                continue;
-            };
+            let Some(name) = names.get(&topic.topic_id) else { continue };
+            ids.insert(name.clone(), topic.topic_id);
             let partitions = topic.partitions.iter().copied().filter_map(PartitionIndex::new);
             assigned.extend(partitions.map(|partition| TopicPartition { topic: name.clone(), partition }));
         }
-        Ok((assigned, unknown))
+        Ok((assigned, ids))
     }
 
     /// Others get the partitions until the caller polls again: at once, or when the session ends.
@@ -316,12 +323,10 @@ impl Member {
     }
 
     fn owned_by_id(&self) -> Vec<RequestTopicPartition> {
-        let cluster = self.client.cluster();
         let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
         for tp in &self.owned {
-            // A topic that is gone has nothing that others could wait for.
-            let Some(id) = cluster.topic_id(&tp.topic) else { continue };
-            topics.entry(id).or_default().push(tp.partition.get());
+            let Some(id) = self.ids.get(&tp.topic) else { continue };
+            topics.entry(*id).or_default().push(tp.partition.get());
         }
         topics.into_iter().map(|(topic_id, partitions)| RequestTopicPartition { topic_id, partitions }).collect()
     }

@@ -84,7 +84,8 @@ pub enum Event {
     /// The group took these partitions away already; what was read of them can no longer be committed.
     Lost(BTreeSet<TopicPartition>),
     /// The topic of these partitions was deleted and made again. They are read from their start; what the caller knows of their positions and
-    /// ends is void, and commits from before this event are refused by brokers that take topics by their ids (OffsetCommit 10).
+    /// ends is void, and commits from before this event are refused by brokers that take topics by their ids (OffsetCommit 10). A group of
+    /// the consumer protocol takes the old partitions away instead, and gives the new ones out.
     Remade(BTreeSet<TopicPartition>),
     /// A partition cannot be read any more. It comes after all that was read of it; the others go on. Where its topic was gone and is there
     /// again, a member of a group hears it as [`Event::Assigned`].

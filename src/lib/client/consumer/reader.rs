@@ -182,7 +182,7 @@ impl Reader {
         if std::mem::take(&mut state.has_resumed) {
             self.links.values_mut().filter(|link| link.failures == 0).for_each(|link| link.not_before = None);
         }
-        let unreachable = state.unreachable.clone();
+        let (unreachable, is_given_by_id) = (state.unreachable.clone(), state.is_given_by_id);
         let patience = state.patience.map(|limit| if state.unreachable.is_some() { limit.min(GONE_MAX) } else { limit });
         for (tp, reading) in &mut state.partitions {
             // Whoever does not want more has not waited for it.
@@ -214,7 +214,13 @@ impl Reader {
                 continue;
             };
             reading.missing_since = None;
-            if topic.and_then(|topic| topic.id).is_some_and(|id| reading.is_reborn(id)) {
+            let id = topic.and_then(|topic| topic.id);
+            if is_given_by_id && id.is_some_and(|id| reading.is_other_than(id)) {
+                // The group is about to take it away, or the metadata lag.
+                self.refresh_wanted = true;
+                continue;
+            }
+            if id.is_some_and(|id| reading.is_reborn(id)) {
                 reborn.insert(tp.clone());
                 continue;
             }
@@ -228,7 +234,7 @@ impl Reader {
             let batch_bytes = self.links.get(&leader).map_or(0, |link| link.batch_bytes).next_power_of_two();
             let share = share_bytes.and_then(|share_bytes| i32::try_from(share_bytes.max(batch_bytes)).ok());
             let ask = Ask {
-                topic_id: topic.and_then(|topic| topic.id).unwrap_or(Uuid::ZERO),
+                topic_id: id.unwrap_or(Uuid::ZERO),
                 offset,
                 leader_epoch: partition.epoch,
                 last_epoch: reading.last_epoch,

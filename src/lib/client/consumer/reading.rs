@@ -43,6 +43,8 @@ pub(super) struct State {
     undealt: usize,
     /// What the caller was told to give up: from its next poll on nothing of it comes.
     given_up: BTreeSet<TopicPartition>,
+    /// Whether the group gives partitions by the ids of their topics (KIP-848): those of the next topic of that name may be somebody else's.
+    pub(super) is_given_by_id: bool,
     pub(super) control_shown: bool,
     /// What each partition is asked for, where they are read in turns.
     pub(super) share_bytes: Option<usize>,
@@ -124,6 +126,11 @@ impl Reading {
         before.is_some()
     }
 
+    /// Whether it is known to be of another topic than this one.
+    pub(super) fn is_other_than(&self, id: TopicId) -> bool {
+        self.lives.0[0].is_some_and(|own| own != id)
+    }
+
     /// It could not be read.
     pub(super) fn failed_now(&mut self, why: ClientError) {
         let since = self.unread.as_ref().map_or_else(Instant::now, |(since, _)| *since);
@@ -142,6 +149,7 @@ impl Board {
             dealing: false,
             undealt: 0,
             given_up: BTreeSet::new(),
+            is_given_by_id: false,
             control_shown: false,
             share_bytes: None,
             has_resumed: false,

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Topics, try_together};
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
 use crate::cmd::place;
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -90,6 +90,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
+        told_remade: BTreeMap::new(),
         later: None,
         silence: Silence::new(leaderless),
         failed,
@@ -199,6 +200,8 @@ struct Reading<'a> {
     /// The group, while somebody who gave a position has not heard whether it counts.
     unheeded: Option<String>,
     commits: Commits,
+    /// The last topic of each name of which it was said that it is a new one.
+    told_remade: BTreeMap<TopicName, Option<TopicId>>,
     /// Where what comes later is read, too.
     later: Option<Later>,
     silence: Silence,
@@ -394,9 +397,13 @@ impl Reading<'_> {
         Ok(())
     }
 
-    fn tell_remade<'a>(&self, partitions: impl Iterator<Item = &'a TopicPartition>) {
-        let topics: BTreeSet<&TopicName> = partitions.map(|tp| &tp.topic).collect();
-        topics.iter().for_each(|topic| self.talk.note(format!("{topic} was deleted and made again: it is read from its start")));
+    fn tell_remade<'a>(&mut self, partitions: impl Iterator<Item = &'a TopicPartition>) {
+        for tp in partitions {
+            let id = self.consumer.topic_id(tp);
+            if self.told_remade.insert(tp.topic.clone(), id) != Some(id) {
+                self.talk.note(format!("{} was deleted and made again: it is read from its start", tp.topic));
+            }
+        }
     }
 
     /// One partition cannot be read. Without any broker none can, and who sets `auto.offset.reset=none` wants to hear of a group without
