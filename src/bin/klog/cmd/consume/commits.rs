@@ -100,6 +100,8 @@ impl Commits {
         // What is under way is older; this says it again.
         if let Some(asked) = self.asked.take() {
             asked.task.abort();
+            // Race: a task that is running goes on to its next wait. It could send its positions behind these, and set the group back.
+            let _ = asked.answer.await;
         }
         let news = self.news(consumer, positions);
         let answer = consumer.commit_each(&offsets(consumer, &news)).await;
