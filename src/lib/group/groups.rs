@@ -17,7 +17,7 @@ use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::{Timer, Timers};
 use super::turn::{Appends, Then, Turn, UnderWay};
-use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs, limits};
+use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 
 /// The groups of one coordinator, which is one partition of `__consumer_offsets`.
 ///
@@ -363,7 +363,7 @@ impl Groups {
                 records.extend(gone.map(|partition| group.tombstone(topic, partition)));
             }
         }
-        append_in_parts(&mut turn, records);
+        turn.append_in_parts(&records);
     }
 
     fn expire_offsets(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -375,7 +375,7 @@ impl Groups {
                 records.extend(group.expire(now.wall, turn.rules.offsets_retention_ms));
             }
         }
-        append_in_parts(&mut turn, records);
+        turn.append_in_parts(&records);
     }
 
     fn time_passed(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -543,12 +543,5 @@ impl Reply {
             Reply::Delete(_) => Reply::Delete(Err(error)),
             Reply::DeleteOffsets(_) => Reply::DeleteOffsets(Err(error)),
         }
-    }
-}
-
-/// Tombstones need not be written all at once.
-fn append_in_parts(turn: &mut Turn<'_>, records: Vec<Record>) {
-    for part in records.chunks(limits::TOMBSTONES_PER_APPEND_MAX) {
-        turn.append(part.to_vec(), Then::Nothing);
     }
 }

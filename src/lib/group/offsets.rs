@@ -213,10 +213,9 @@ impl Group {
     /// All or none of them where a batch holds them, which it does unless the group's name has thousands of bytes.
     fn append_tombstones(&self, turn: &mut Turn<'_>, mut records: Vec<Record>, then: Then) {
         let count_max = COORDINATOR_BATCH_BYTES_MAX / (RECORD_BYTES + self.id.len() + TOPIC_NAME_LEN_MAX);
-        while count_max < records.len() {
-            turn.append(records.drain(..count_max).collect(), Then::Nothing);
-        }
-        turn.append(records, then);
+        let last = records.split_off(records.len().saturating_sub(count_max));
+        turn.append_in_parts(&records);
+        turn.append(last, then);
     }
 
     /// The records that forget what is past its time: offsets, and the group itself when nothing is left of it.

@@ -10,7 +10,7 @@ use super::join::Return;
 use super::offsets::Committed;
 use super::record::Record;
 use super::timers::Timers;
-use crate::types::{GroupId, TopicPartition};
+use crate::types::{GroupId, TopicPartition, limits};
 
 /// What the rules of a group see of the world during one step.
 pub(super) struct Turn<'a> {
@@ -33,7 +33,14 @@ impl Turn<'_> {
         self.append_known(records, then);
     }
 
-    /// The same, for those who have to know when it is settled.
+    /// Has records written that need not count all at once, and may be none.
+    pub(super) fn append_in_parts(&mut self, records: &[Record]) {
+        for part in records.chunks(limits::TOMBSTONES_PER_APPEND_MAX) {
+            self.append(part.to_vec(), Then::Nothing);
+        }
+    }
+
+    /// As [`Turn::append`], for those who have to know when it is settled.
     pub(super) fn append_known(&mut self, records: Vec<Record>, then: Then) -> AppendId {
         assert!(!records.is_empty(), "an append holds something");
         let id = self.appends.push(records.clone(), then, None);

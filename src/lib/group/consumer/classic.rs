@@ -19,7 +19,7 @@ use super::assign::Assignor;
 use super::member::{Consumer, Holds, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{Consumers, Kept, gone, session_timeout_ms};
-use crate::types::{PartitionIndex, TopicPartition, limits};
+use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 
 /// Which ways groups may go while members are in them (`group.consumer.migration.policy`).
@@ -160,9 +160,7 @@ impl Group {
         self.phase = Phase::Stable;
         self.unwritten.extend([Kept::Targets, Kept::Group]);
         records.extend(self.records(&assignments));
-        for part in records.chunks(limits::TOMBSTONES_PER_APPEND_MAX) {
-            turn.append(part.to_vec(), Then::Nothing);
-        }
+        turn.append_in_parts(&records);
         for id in self.members.ids(|_| true) {
             self.expect_heartbeat(turn, &id);
         }
