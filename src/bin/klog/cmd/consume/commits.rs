@@ -98,10 +98,12 @@ impl Commits {
     /// Commits, and waits for the answer. Gives why something has to be said again, where that is so.
     pub async fn settle(&mut self, consumer: &Consumer, positions: Positions) -> Result<Option<ClientError>, ClientError> {
         // What is under way is older; this says it again.
-        if let Some(asked) = self.asked.take() {
+        if let Some(asked) = &mut self.asked {
             asked.task.abort();
             // Race: a task that is running goes on to its next wait. It could send its positions behind these, and set the group back.
-            let _ = asked.answer.await;
+            let _ = (&mut asked.answer).await;
+            // Not before: a signal may end the wait, and the last commit has to wait then.
+            self.asked = None;
         }
         let news = self.news(consumer, positions);
         let answer = consumer.commit_each(&offsets(consumer, &news)).await;
