@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Isolation, Position};
-use klog::types::{Offset, TopicName, TopicPartition, WallMs};
+use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::options::Options;
 use super::{first_edge, partitions};
@@ -23,6 +23,8 @@ pub struct Plan {
     to: Option<BTreeMap<TopicPartition, Offset>>,
     /// The topics that the beginnings and ends are of. They mean nothing in the next topic of that name.
     pub as_of: Arc<Cluster>,
+    /// The ids with which a group first gave topics out. They count for those that were not there yet.
+    later_ids: BTreeMap<TopicName, TopicId>,
     /// Whether the ends may lie behind the last records, and are waited for.
     awaits_ends: bool,
     /// Those that are read and not done.
@@ -172,9 +174,14 @@ impl Plan {
         }
     }
 
-    /// Whether a topic is another one than that for which the plan was made.
+    /// A group has given out a partition of this topic.
+    pub fn meet(&mut self, topic: &TopicName, id: TopicId) {
+        self.later_ids.entry(topic.clone()).or_insert(id);
+    }
+
+    /// Whether a topic is another one than that for which the plan was made, or that was met first.
     pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
-        cluster.is_remade(topic, self.as_of.topic_id(topic))
+        cluster.is_remade(topic, self.as_of.topic_id(topic).or_else(|| self.later_ids.get(topic).copied()))
     }
 
     /// Whether a partition was read up to its end.

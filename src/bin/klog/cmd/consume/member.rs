@@ -51,6 +51,9 @@ impl Reading<'_> {
         self.find_beyond(&committed, plan).await?;
         self.tell_remade(tps.iter().filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)));
         for tp in &tps {
+            if let Some(id) = self.consumer.topic_id(tp) {
+                plan.meet(&tp.topic, id);
+            }
             let position = match committed.get(tp) {
                 Some(committed) => {
                     if let Some(group) = unheeded.take() {
