@@ -201,6 +201,23 @@ fn who_had_a_partition_does_not_read_that_of_the_next_topic_unasked() {
     assert_eq!(old.ended().1, "");
 }
 
+#[test]
+fn a_topic_that_a_pattern_has_found_is_told_to_be_new_once() {
+    let node = Node::start();
+    ok(&node, &["produce", "t0"], b"0\n");
+    let mut member = Following::start(&node, &["-r", "t.*", "-g", "g", "--protocol", "consumer"]);
+    member.expect("0\n");
+    ok(&node, &["produce", "t1"], b"1\n");
+    member.expect("1\n");
+    member.signal(Signal::SIGSTOP);
+    remake(&node, "t1", "a\n");
+    member.signal(Signal::SIGCONT);
+    member.expect("a\n");
+    member.signal(Signal::SIGINT);
+    let said = member.ended().2;
+    assert_eq!(said.matches("t1 was deleted and made again").count(), 1, "{said}");
+}
+
 /// Partition 1 needs no second window, so it is not being read when the topic is made again.
 #[test]
 fn the_ends_of_a_tail_are_none_in_the_next_topic_of_that_name() {
@@ -294,7 +311,7 @@ fn what_a_cooperative_member_gives_up_for_nobody_is_read_to_its_end() {
     assert_eq!(first.ended().0, Some(0));
 }
 
-fn remake(node: &Node, topic: &str, records: &str) {
+pub fn remake(node: &Node, topic: &str, records: &str) {
     ok(node, &["topic", "delete", topic, "-y"], b"");
     ok(node, &["produce", topic], records.as_bytes());
 }

@@ -264,7 +264,9 @@ fn a_source_that_comes_back_with_fewer_partitions_while_the_target_is_away_ends_
     }
     to.signal(Signal::SIGCONT);
     mirror.says("new in the source: t");
-    until("it is mirrored", LONG, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(b"3\n").then_some(()));
+    let mirrored = until("it is mirrored", LONG, || Some(klog(&to, &["consume", "t", "-e"], b"").stdout).filter(|all| all.contains(&b'3')));
+    // The second may have gone with its topic before it was read.
+    assert!(matches!(&mirrored[..], b"1\n2\n3\n" | b"1\n3\n"), "{mirrored:?}");
 }
 
 #[test]

@@ -7,8 +7,11 @@ use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult};
+use nix::sys::signal::Signal;
 
 use crate::between::Watched;
+use crate::cli_consume::Following;
+use crate::cli_follow::remake;
 use crate::cli_records::{check, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node};
@@ -136,4 +139,16 @@ fn partitions_whose_replicas_are_not_named_are_neither_empty_nor_sick() {
     assert_eq!(shown("topic describe t --health under-min-isr"), "");
     let listed = shown("topic list");
     assert!(listed.trim_end().ends_with('-'), "{listed}");
+}
+
+/// Kafka 4.0 has the consumer protocol, and takes commits by the names of topics.
+#[test]
+fn a_position_in_a_deleted_topic_is_not_committed_by_name_to_the_next() {
+    let way = offering(ApiKey::OffsetCommit, Some(9));
+    let mut member = Following::start(&way.node, &["t", "-g", "g", "--protocol", "consumer", "-X", "auto.commit.interval.ms=600000"]);
+    member.expect("1\n");
+    member.signal(Signal::SIGSTOP);
+    remake(&way.node, "t", "a\nb\n");
+    member.signal(Signal::SIGCONT);
+    member.expect("a\nb\n");
 }

@@ -213,7 +213,9 @@ impl Member {
             cluster.topics.values().filter_map(|topic| Some((topic.id?, topic.name.clone()))).collect()
         };
         let mut names = known();
-        if !target.iter().all(|topic| names.contains_key(&topic.topic_id)) {
+        // A topic that is taken away whole may have been made again. Where commits go by name, the one that follows has to know that.
+        let loses_topic = self.ids.values().any(|id| target.iter().all(|topic| topic.topic_id != *id));
+        if loses_topic || !target.iter().all(|topic| names.contains_key(&topic.topic_id)) {
             match &self.wanted {
                 Wanted::Topics(topics) => {
                     let topics: Vec<TopicName> = topics.iter().cloned().collect();

@@ -362,13 +362,18 @@ impl Consumer {
         &self,
         offsets: &[(TopicPartition, CommittedOffset)],
     ) -> impl Future<Output = Result<CommittedEach, ClientError>> + Send + use<> {
-        let (client, board, offsets) = (self.client.clone(), Arc::clone(&self.board), offsets.to_vec());
-        let joined = self.group.is_some();
+        let (client, board, joined) = (self.client.clone(), Arc::clone(&self.board), self.group.is_some());
         let cluster = client.cluster();
         let ids = self.board.state().topic_ids(offsets.iter().map(|(tp, _)| tp), &cluster);
+        // Brokers before OffsetCommit 10 would take these for positions in the new topic.
+        let (void, offsets): (Vec<_>, Vec<_>) =
+            offsets.iter().cloned().partition(|(tp, _)| cluster.is_remade(&tp.topic, ids.get(tp).copied()));
+        let refused =
+            |(tp, _): (TopicPartition, _)| (tp.clone(), Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownTopicId, None)));
+        let void: CommittedEach = void.into_iter().map(refused).collect();
         async move {
             if offsets.is_empty() {
-                return Ok(CommittedEach::new());
+                return Ok(void);
             }
             loop {
                 let moved = board.epoch_moved.notified();
@@ -378,7 +383,7 @@ impl Consumer {
                 let stale = each.iter().any(|(_, done)| done.as_ref().is_err_and(is_stale));
                 // The coordinator gave us a new epoch, and its answer is on the way (KIP-848).
                 if !stale || tokio::time::timeout(EPOCH_MAX, moved).await.is_err() {
-                    return Ok(each);
+                    return Ok(each.into_iter().chain(void).collect());
                 }
             }
         }
