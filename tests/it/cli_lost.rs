@@ -54,6 +54,18 @@ fn what_the_first_try_did_is_no_failure_of_the_second() {
     }
 }
 
+/// A producer that runs on makes the topic again at once, and was told that its records are stored.
+#[test]
+fn a_deletion_that_is_asked_again_spares_the_next_topic_of_that_name() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"old\n");
+    watched.loses_answer(ApiKey::DeleteTopics);
+    watched.before(ApiKey::DeleteTopics, |_, klog| klog(&["topic", "create", "t"]));
+    let ended = through(&watched, "topic delete t -y", b"");
+    assert!(ended.0 == Some(0) && watched.is_over(), "{ended:?}");
+    check(&watched.node, &["topic", "list", "--names", "--no-headers"], "t\n");
+}
+
 /// A controller that loses its office may have had the change committed.
 #[test]
 fn a_controller_that_moves_amid_a_change_fails_nothing() {

@@ -55,20 +55,30 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Deletes topics.
+    /// Deletes topics. Those whose ids this client knows go by them where brokers have DeleteTopics 6 (KIP-516): a topic that has taken the name
+    /// since, say between two tries, stays.
     pub async fn delete_topics(&self, topics: &[TopicName]) -> Result<Each<TopicName, ()>, ClientError> {
-        let names: Vec<String> = topics.iter().map(|topic| topic.as_str().to_owned()).collect();
+        let known = self.client.cluster();
+        let on_wire = |name: &TopicName| match known.topic_id(name) {
+            Some(topic_id) => DeleteTopic { name: None, topic_id },
+            None => DeleteTopic { name: Some(name.to_string()), topic_id: Uuid::ZERO },
+        };
         let request = DeleteTopicsRequest {
-            topics: names.iter().map(|name| DeleteTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }).collect(),
-            topic_names: names,
+            topics: topics.iter().map(on_wire).collect(),
+            topic_names: topics.iter().map(TopicName::to_string).collect(),
             timeout_ms: self.timeout_ms(),
         };
         let (response, unsure) =
             self.to_controller_unsure(&request, |r| r.responses.iter().any(|topic| is_moved(topic.error_code))).await?;
         let mut each = Vec::new();
         for name in topics {
-            let answer = response.responses.iter().find(|topic| topic.name.as_deref() == Some(name.as_str()));
+            let id = known.topic_id(name);
+            let answer = response.responses.iter().find(|topic| topic.name.as_deref() == Some(name.as_str()) || Some(topic.topic_id) == id);
             let done = match answer {
+                Some(topic) if topic.error_code == ErrorCode::UnknownTopicId.code() => {
+                    let why = "it was deleted meanwhile; if there is a topic of that name, it is another one".to_owned();
+                    Err(ClientError::broker(subject(name.as_str()), ErrorCode::UnknownTopicOrPartition, Some(why)))
+                }
                 Some(topic) => ClientError::check(|| subject(name.as_str()), topic.error_code, topic.error_message.clone()),
                 None => Err(unanswered(name.as_str())),
             };
