@@ -116,6 +116,33 @@ fn a_mirror_that_follows_carries_settings_over_and_takes_them_back() {
     shown("max.message.bytes\t5000\ttopic\nretention.ms\t604800000\tdefault\n");
 }
 
+/// Who raises a limit has a producer waiting for that.
+#[test]
+fn records_that_come_before_their_settings_end_no_mirror_that_follows() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "t", "-c", "max.message.bytes=2000", "-c", "cleanup.policy=compact"], b"");
+    ok(&from, &["produce", "t", "-k", "key"], b"1\n");
+    let mut mirror = Follower::start(from.address(), &to);
+    let mut all = "1\n".to_owned();
+    until_it_has(&to, "t", &all);
+    let large = "x".repeat(3000) + "\n";
+    for (change, key, line) in [("set t max.message.bytes=9000", &["-k", "other"][..], &large[..]), ("unset t cleanup.policy", &[], "2\n")]
+    {
+        mirror.misses(|| {
+            ok(&from, &["topic", "config"].into_iter().chain(change.split(' ')).collect::<Vec<_>>(), b"");
+            ok(&from, &[&["produce", "t"], key].concat(), line.as_bytes());
+        });
+        all += line;
+        until_it_has(&to, "t", &all);
+    }
+    // What the target alone refuses ends it.
+    ok(&to, &["topic", "config", "set", "t", "message.timestamp.before.max.ms=1000"], b"");
+    ok(&from, &["produce", "t", "--timestamp", "1000"], b"3\n");
+    mirror.says("offset 3 was not stored");
+    assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
+    check(&to, &["consume", "t", "-e"], &all);
+}
+
 #[test]
 fn a_refused_record_leaves_no_gap_and_nothing_comes_twice_for_it() {
     let large = format!("k:{}\n", "x".repeat(3000));

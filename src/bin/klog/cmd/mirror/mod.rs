@@ -40,6 +40,8 @@ const METADATA_BYTES_MAX: usize = 4000;
 const NOTES_KEPT_FOR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// What the names of the groups begin with that hold positions of mirrors, unless they are named otherwise.
 const GROUP: &str = "klog-mirror";
+/// How often in a row who follows begins anew for a record that the target's settings refuse: its leader may hear of new ones a moment later.
+const REFUSALS_MAX: u32 = 3;
 /// What to do where the target lacks what it had got.
 const FROM_ITS_START: &str = "the same command mirrors it from its start";
 
@@ -122,6 +124,12 @@ fn is_gone(error: &ClientError) -> bool {
     let by_code = matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
     // A partition that was there is missing only from another topic of the name.
     by_code || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
+}
+
+/// Whether the target would take the record with other settings.
+fn is_refusal(error: &anyhow::Error) -> bool {
+    use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
+    [MessageTooLarge, RecordListTooLarge, InvalidRecord, InvalidTimestamp].map(ErrorCode::name).contains(&exit::explain(error).code)
 }
 
 fn deleted(topic: &TopicName) -> Failure {
@@ -311,12 +319,7 @@ impl Mirror {
         if topics.is_empty() {
             return Ok(());
         }
-        let target = self.to.wait(self.to.client.metadata(Topics::All))?;
-        if target.id != self.target_id {
-            // Positions would be noted for the one before, and the next run would copy everything again.
-            return Err(Failure::failed("other_cluster", "another cluster has taken the target's place").hint(FROM_ITS_START).into());
-        }
-        let topics = self.make_all(topics, &target)?;
+        let topics = self.make_all(topics, &*self.target()?)?;
         if topics.is_empty() {
             return Ok(());
         }
@@ -334,22 +337,64 @@ impl Mirror {
         Ok(())
     }
 
+    /// The target as it is now.
+    fn target(&self) -> anyhow::Result<Arc<Cluster>> {
+        let target = self.to.wait(self.to.client.metadata(Topics::All))?;
+        if target.id != self.target_id {
+            // Positions would be noted for the one before, and the next run would copy everything again.
+            return Err(Failure::failed("other_cluster", "another cluster has taken the target's place").hint(FROM_ITS_START).into());
+        }
+        Ok(target)
+    }
+
+    fn relay(&self, topics: &[TopicInfo], begin: &Begin) -> anyhow::Result<Relay<'_>> {
+        let mut relay = Relay::new(&self.from, &self.to, None, self.talk)?;
+        relay.lead(&routes(topics))?;
+        relay.read(&begin.positions, &begin.noted, &begin.as_of)?;
+        Ok(relay)
+    }
+
+    /// Does after a refusal what the next run would: records may have come before the settings that let them into the source were looked at.
+    fn anew(&self, failed: &mut Relay<'_>, later: Later<'_>) -> anyhow::Result<(Relay<'_>, Settled)> {
+        self.commit(&failed.salvage())?;
+        let source = self.from.wait(self.from.client.metadata(Topics::All))?;
+        let topics = self.make_all(later(&source), &*self.target()?)?;
+        anyhow::ensure!(!topics.is_empty(), "no topic is left to be mirrored");
+        let begin = self.begin(&topics, &BTreeSet::new(), true)?;
+        Ok((self.relay(&topics, &begin)?.counting_on(failed), begin.noted))
+    }
+
     /// `later` says which topics of a source are wanted, where it goes on for ever.
     fn run(&self, topics: &[TopicInfo], later: Option<Later<'_>>) -> anyhow::Result<()> {
         let follow = later.is_some();
-        let Begin { positions, noted, as_of, total } = self.begin(topics, &BTreeSet::new(), follow)?;
+        let begin = self.begin(topics, &BTreeSet::new(), follow)?;
         let mut stop = Stop::install(self.talk)?;
-        let mut relay = Relay::new(&self.from, &self.to, None, self.talk)?;
-        relay.lead(&routes(topics))?;
-        relay.read(&positions, &noted, &as_of)?;
+        let mut relay = self.relay(topics, &begin)?;
         let began = Instant::now();
-        let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(total)?), Unit::Records);
-        let mut settled = noted;
-        let (mut moved, mut is_behind) = (BTreeSet::new(), false);
+        let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(begin.total)?), Unit::Records);
+        let mut settled = begin.noted;
+        let (mut moved, mut is_behind, mut refusals_count) = (BTreeSet::new(), false, 0);
         let pumped = loop {
             let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
             let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
+            if let (Err(error), Some(later)) = (&pumped, later)
+                && is_refusal(error)
+                && refusals_count < REFUSALS_MAX
+                && !stop.asked()
+            {
+                self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX * refusals_count).await });
+                refusals_count += 1;
+                self.talk.explain(format!("{error:#}; it is tried again with the settings that the source has now"));
+                match self.anew(&mut relay, later) {
+                    Ok(anew) => {
+                        (relay, settled) = anew;
+                        continue;
+                    }
+                    Err(error) => self.talk.explain(format!("{error:#}")),
+                }
+            }
             let pumped = pumped.map_err(|error| self.give_up(&mut relay, error, &stop))?;
+            refusals_count = 0;
             let checked = self.checkpoint(&mut relay, &mut settled, &mut moved, later.filter(|_| pumped == Pumped::Time));
             match checked {
                 // Records go on for as long as they can, and the next checkpoint makes up for this one.

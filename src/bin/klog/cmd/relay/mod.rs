@@ -147,6 +147,13 @@ impl<'a> Relay<'a> {
         })
     }
 
+    /// Its counts begin with those of one whose place it takes.
+    pub fn counting_on(mut self, earlier: &Relay<'_>) -> Relay<'a> {
+        self.bytes += earlier.bytes;
+        lock(&self.ledger).stored += earlier.stored();
+        self
+    }
+
     /// Takes topics in.
     pub fn lead(&mut self, routes: &BTreeMap<TopicName, Route>) -> anyhow::Result<()> {
         for (topic, route) in routes {
