@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use klog::client::peer::{Gate, Lane, PeerConnection};
 use klog::types::Uuid;
-use klog::wire::api::Request;
 use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
 use klog::wire::api::k10_find_coordinator::{FindCoordinatorRequest, ResponseCoordinator};
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -19,10 +18,12 @@ use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
 use klog::wire::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
 use klog::wire::api::k30002_forward::{ANSWERED, ForwardRequest};
+use klog::wire::api::{ApiKey, Request};
 use klog::wire::codec::{Reader, Wire as _};
 use klog::wire::error::ErrorCode;
 use klog::wire::header::{RequestHeader, encode_request, read_response_header};
-use tokio::net::TcpStream;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use crate::support::{LONG, until};
@@ -514,4 +515,26 @@ async fn what_a_lost_controller_had_done_is_the_askers_own_work() {
     assert_eq!(ErrorCode::from(nodes.ask(next, 3, &grow(5)).await.results[0].error_code), ErrorCode::InvalidPartitions);
     assert_eq!(ErrorCode::from(nodes.ask(next, 5, &delete).await.responses[0].error_code), ErrorCode::UnknownTopicOrPartition);
     nodes.stop_all().await;
+}
+
+/// Its request begins the node's connection to the controller, which all forwarded requests share.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_does_not_read_keeps_nobody_from_the_controller() {
+    let mut nodes = Nodes::prepare(3, &[ONE_CONTROLLER], "127.0.0.1");
+    nodes.hold_little();
+    nodes.begin(1..=3).await;
+    let other = nodes.controller().await % 3 + 1;
+    let frame = |key: ApiKey, version, encode: &dyn Fn(&RequestHeader) -> Vec<u8>| {
+        let bytes = encode(&RequestHeader { key: key.number(), version, correlation_id: 0, client_id: None });
+        [&u32::try_from(bytes.len()).unwrap().to_be_bytes()[..], &bytes].concat()
+    };
+    let filler = frame(ApiKey::ApiVersions, 0, &|header| encode_request(header, &ApiVersionsRequest::default()).bytes);
+    let last = frame(ApiKey::CreateTopics, 5, &|header| encode_request(header, &new_topic("unread", 1)).bytes);
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(4096).unwrap();
+    let mut deaf = socket.connect(nodes.server(other).address()).await.unwrap();
+    // One read takes it all, and the answers are too few to be sent before the last request is begun.
+    deaf.write_all(&[filler.repeat(400), last].concat()).await.unwrap();
+    nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some()).await;
+    assert_eq!(nodes.ask(other, 5, &new_topic("t", 1)).await.topics[0].error_code, 0);
 }

@@ -13,6 +13,7 @@ use klog::config::{self, Settings};
 use klog::types::BrokerId;
 use klog::wire::api::Request;
 use klog::wire::api::k30003_faults::FaultsRequest;
+use nix::sys::socket::{setsockopt, sockopt};
 use tempfile::TempDir;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
@@ -36,7 +37,11 @@ pub struct Nodes {
 }
 
 /// A port that nobody else gets until this is dropped, also while nobody listens there.
-pub struct Port(TcpSocket);
+pub struct Port {
+    socket: TcpSocket,
+    /// Of the connections that come there.
+    send_buffer_bytes: Option<usize>,
+}
 
 impl Port {
     pub fn free() -> Port {
@@ -48,16 +53,20 @@ impl Port {
         // Whoever sets this too may listen beside a socket that does not.
         socket.set_reuseaddr(true).unwrap();
         socket.bind(address.parse().unwrap()).unwrap();
-        Port(socket)
+        Port { socket, send_buffer_bytes: None }
     }
 
     pub fn address(&self) -> SocketAddr {
-        self.0.local_addr().unwrap()
+        self.socket.local_addr().unwrap()
     }
 
     /// A socket that listens there, as a node takes it over.
     fn listen(&self) -> String {
-        format!("fd:{}", TcpListener::bind(self.address()).unwrap().into_raw_fd())
+        let listener = TcpListener::bind(self.address()).unwrap();
+        if let Some(bytes) = self.send_buffer_bytes {
+            setsockopt(&listener, sockopt::SndBuf, &bytes).unwrap();
+        }
+        format!("fd:{}", listener.into_raw_fd())
     }
 }
 
@@ -91,6 +100,11 @@ impl Nodes {
             nodes.ports.insert(number, [client, inside]);
         }
         nodes
+    }
+
+    /// The sockets of clients will be full soon.
+    pub fn hold_little(&mut self) {
+        self.ports.values_mut().for_each(|[client, _]| client.send_buffer_bytes = Some(4096));
     }
 
     /// Starts some of those that were prepared, all at once, and waits until each is ready.

@@ -327,6 +327,17 @@ impl Connection {
         Ok(())
     }
 
+    /// The same while work goes on; gives its outcome if that comes first. It may hold what others wait for, a link to another node or a thread,
+    /// and a client that does not read must not keep it from giving that back.
+    async fn flush_beside(&mut self, work: &mut Later) -> Result<Option<Result<Answers, Close>>, End> {
+        let mut flush = pin!(self.flush());
+        tokio::select! {
+            biased;
+            flushed = &mut flush => flushed.map(|()| None),
+            done = work => flush.await.map(|()| Some(done)),
+        }
+    }
+
     /// Waits while a fault cuts the connection off.
     async fn pass(&mut self) {
         match &mut self.way {
@@ -379,12 +390,13 @@ impl Connection {
             match begun {
                 Begun::Done => return self.end_turn().await,
                 Begun::InWork(mut work) => {
-                    let answers = match poll_once(&mut work).await {
+                    let done = match poll_once(&mut work).await {
+                        None => self.flush_beside(&mut work).await?,
+                        done => done,
+                    };
+                    let answers = match done {
                         Some(answers) => answers?,
-                        None => {
-                            self.flush().await?;
-                            self.presence.wait_for(self.line.socket(), work).await??
-                        }
+                        None => self.presence.wait_for(self.line.socket(), work).await??,
                     };
                     self.outbox.append(answers);
                     return Ok(());
