@@ -169,3 +169,12 @@ async fn a_dead_process_gives_evidence_and_a_silent_one_does_not() {
     timeout(LONG, reach.wait_for(|reach| reach.connected.contains(&id(2)))).await.unwrap().unwrap();
     watching.abort();
 }
+
+#[tokio::test]
+async fn a_handshake_that_takes_longer_than_a_ping_may_is_finished() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let peers = Arc::new(Peers::new(id(1), Uuid::ZERO, None, Some(secret("s"))));
+    peers.learn(id(2), &listener.local_addr().unwrap().to_string());
+    assert!(peers.may_live(id(2)).await);
+    timeout(LONG / 2, admitted(&listener)).await.expect("the next ping has a connection");
+}

@@ -267,8 +267,14 @@ impl Peers {
 
     /// Whether a node's process may live: it answers, or it neither does so soon nor ends the connection. A process that is about to die takes
     /// no evidence of that to us at the moment at which it takes it to its clients, but it does not answer any more.
-    pub async fn may_live(&self, id: BrokerId) -> bool {
+    pub async fn may_live(self: &Arc<Self>, id: BrokerId) -> bool {
         let asked = tokio::time::timeout(PING_MAX, self.call(id, Lane::Ping, PING_VERSION, &ApiVersionsRequest::default())).await;
+        let lacks_link = |link: Arc<Link>| link.open.try_lock().is_ok_and(|open| open.as_ref().is_none_or(|open| open.has_ended()));
+        if asked.is_err() && lacks_link(self.link(id, Lane::Ping)) {
+            // A handshake takes three times as long as a ping: with a node that is far away, each ping would begin one and give it up.
+            let peers = Arc::clone(self);
+            tokio::spawn(async move { drop(peers.connection(id, Lane::Ping).await) });
+        }
         asked.is_err() || matches!(asked, Ok(Ok(_)))
     }
 
