@@ -493,3 +493,23 @@ fn leaders_are_spread_again_when_all_nodes_have_started_anew() {
         });
     }
 }
+
+/// With a third node the second begins to vote, and does so still when the third is taken back.
+#[test]
+fn who_votes_is_known_after_an_add_that_was_interrupted() {
+    let place = Place::new();
+    place.cluster("up -d -n 2 --port auto").good();
+    let voters_count =
+        || serde_json::from_str::<Value>(&place.cluster("quorum --json").stdout).unwrap()["voters"].as_array().unwrap().len();
+    let adding = place.command(&["cluster", "add"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let signal = |signal| kill(Pid::from_raw(adding.id().cast_signed()), signal).unwrap();
+    until("it is started", LONG, || (place.nodes().len() == 3).then_some(()));
+    signal(Signal::SIGSTOP);
+    until("all vote", LONG, || (voters_count() == 3).then_some(()));
+    [Signal::SIGINT, Signal::SIGCONT].into_iter().for_each(signal);
+    // On a busy machine it may have been done before it was stopped.
+    let said = String::from_utf8(adding.wait_with_output().unwrap().stderr).unwrap();
+    let state: Value = serde_json::from_slice(&fs::read(place.clusters().join("dev/cluster.json")).unwrap()).unwrap();
+    assert_eq!(state["nodes"].as_array().unwrap().iter().filter(|node| node["voter"] == true).count(), voters_count(), "{said}");
+    assert_eq!(said.contains("both nodes vote"), voters_count() == 2, "{said}");
+}

@@ -137,8 +137,8 @@ impl Cluster {
         self.note_voters().await
     }
 
-    /// Has the others forget a node that [`Cluster::add`] has started and killed again.
-    pub async fn forget(&self, id: BrokerId) -> Result<(), ClusterError> {
+    /// Has the others forget a node that [`Cluster::add`] has started and killed again. One that began to vote together with it goes on doing so.
+    pub async fn forget(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         // It may never have been started, or run for good already.
         if self.state.node(id).ok().is_none_or(|node| node.process.is_none() || node.alive().is_some()) {
             return Ok(());
@@ -149,15 +149,18 @@ impl Cluster {
                 probe::delete(&Address::of(other), &self.home.secret()?).await.unwrap_or_default();
             }
             // It has replicas until its death is known, if somebody made a topic meanwhile.
-            while let Err(error) = self.leave_quorum(id).await {
-                if !has_replicas(&error) {
-                    return Err(error);
+            loop {
+                match self.leave_quorum(id).await {
+                    Err(error) if has_replicas(&error) => sleep(LOOK_EVERY).await,
+                    left => return left,
                 }
-                sleep(LOOK_EVERY).await;
             }
-            Ok(())
         };
-        timeout(TAKEN_BACK_WITHIN, forgetting).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: TAKEN_BACK_WITHIN }))
+        let quorum =
+            timeout(TAKEN_BACK_WITHIN, forgetting).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: TAKEN_BACK_WITHIN }))?;
+        self.state.nodes.retain(|node| node.id() != id);
+        self.note(&quorum);
+        self.home.write(&self.state)
     }
 
     /// Moves all replicas off a node. What is begun is noted in `begun` first: where this fails, or is dropped, [`Cluster::call_off`] takes back

@@ -24,9 +24,13 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let mut ends = Ends::new()?;
         let mut cluster = interruptible_by(&mut ends, talk, "waiting for another command", Cluster::open(&home)).await?;
         let id = cluster.next_id().map_err(failure)?;
+        let voters_count = |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
+        let voted_count = voters_count(&cluster);
         if let Err(error) = interruptible_by(&mut ends, talk, "starting the node", cluster.add(id, port, &program)).await {
             if interruptible_by(&mut ends, talk, "having the others forget it", cluster.forget(id)).await.is_err() {
                 talk.warn(format!("the others may still know node {id}: klog cluster add starts it again"));
+            } else if (voted_count, voters_count(&cluster)) == (1, 2) {
+                talk.warn("both nodes vote by now, so the cluster outlives neither: klog cluster add gives it a third");
             }
             return Err(error);
         }
