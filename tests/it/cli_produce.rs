@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::between::Watched;
-use crate::cli_records::{check, lines, ok};
+use crate::cli_records::{check, klog, lines, ok};
 use crate::cluster_local::Place;
 use crate::support::{LONG, Node, until};
 
@@ -373,6 +373,14 @@ fn a_measurement_that_is_broken_off_says_so() {
 }
 
 #[test]
+fn a_record_that_is_too_large_is_so_behind_a_small_one_too() {
+    let node = node_with_topic();
+    let output = klog(&node, &["produce", "t", "-X", "max.request.size=5000"], format!("a\n{}\nb\n", "x".repeat(9000)).as_bytes());
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("max.request.size"), "{output:?}");
+    check(&node, &["consume", "t", "-e"], "a\nb\n");
+}
+
+#[test]
 fn input_that_has_no_end_of_a_record_does_not_take_all_memory() {
     let node = node_with_topic();
     let (child, mut stdin) = start(&node, &["-X", "max.request.size=1000"]);
@@ -464,7 +472,7 @@ fn a_topic_that_was_given_up_in_an_outage_is_written_after_it() {
 #[test]
 fn input_that_cannot_be_read_on_leaves_the_counts_told() {
     let node = node_with_topic();
-    let output = crate::cli_records::klog(&node, &["produce", "t", "--json", "-f", "%V %v"], b"1 ax b");
+    let output = klog(&node, &["produce", "t", "--json", "-f", "%V %v"], b"1 ax b");
     let told: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((output.status.code(), &told["records"], &told["errors"][0]["code"]), (Some(1), &1.into(), &"bad_input".into()));
     assert_eq!(told["bytes"], 3);

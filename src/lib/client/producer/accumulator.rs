@@ -216,7 +216,8 @@ impl Accumulator {
             Codec::Lz4 => (Compression::Lz4, None),
             Codec::Zstd(level) => (Compression::Zstd, level),
         };
-        BatchOptions { compression, level, bytes_max: self.config.batch_bytes }
+        // So a record that is too large never fits into an open batch, and is refused where it would open one.
+        BatchOptions { compression, level, bytes_max: self.config.batch_bytes.min(self.config.request_bytes_max) }
     }
 
     /// Puts a record into its partition's open batch, or a new one.
