@@ -8,7 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Store records: lines of stdin or of files",
     more: "Every line is a record, empty ones too, and so is a last line without newline. Lines that come slowly are stored at once.\n\
            A line may have the length that the broker's max.message.bytes allows. With --acks 0 nobody says what is refused, and what \
-           follows a refused record may be lost with it.\n\n\
+           follows a refused record may be lost with it. With --acks 1 what is sent again may come twice, or behind later records; \
+           -X max.in.flight.requests.per.connection=1 keeps the order.\n\n\
            Input formats (-f):\n\
            %t topic  %p partition  %k key  %v value (also %s)  %T timestamp in ms  %d date and time\n\
            %K %V sizes of key and value, read before them (-1 for null)  %o an offset, ignored\n\
