@@ -2,11 +2,13 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, RequestGroup};
 use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use klog::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
 use klog::wire::codec::Records;
@@ -357,6 +359,35 @@ fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
 }
 
 #[test]
+fn one_id_does_not_copy_to_two_targets_by_turns() {
+    let node = Node::start();
+    ok(&node, &["produce", "a"], b"1\n");
+    ["b", "c"].iter().for_each(|to| _ = ok(&node, &["topic", "copy", "a", to, "--txn", "id"], b""));
+    fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b""), 1, &["copies a to c", "an id of its own"]);
+    until_committed(&node, "b", "1\n");
+}
+
+/// One that stood still answers by what it knew then. It is found out by the first write.
+#[test]
+fn a_copy_does_not_go_by_the_positions_of_a_former_coordinator() {
+    let watched = Watched::start();
+    let (node, copy) = (&watched.node, ["topic", "copy", "a", "b", "--txn", "id"]);
+    let copies = |line: &[u8]| [ok(node, &["produce", "a"], line), ok(node, &copy, b"")];
+    copies(b"1\n");
+    until_committed(node, "b", "1\n");
+    let groups = vec![RequestGroup { group_id: "id".to_owned(), topics: None, ..RequestGroup::default() }];
+    let request = OffsetFetchRequest { groups, require_stable: true, ..OffsetFetchRequest::default() };
+    let old = Raw::connect(node.address()).unwrap().call(9, &request);
+    copies(b"2\n");
+    let is_found_out = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&is_found_out);
+    watched.answers_some(move |_: OffsetFetchRequest| (!told.load(Ordering::SeqCst)).then(|| old.clone()));
+    watched.before(ApiKey::TxnOffsetCommit, move |_, _| is_found_out.store(true, Ordering::SeqCst));
+    copies(b"3\n");
+    until_committed(node, "b", "1\n2\n3\n");
+}
+
+#[test]
 fn a_copy_says_where_keys_part_because_its_source_has_grown() {
     let node = Node::start();
     ok(&node, &["topic", "create", "a", "-p", "2"], b"");
@@ -387,6 +418,8 @@ fn a_position_that_is_committed_late_is_none_in_the_next_source_of_its_name() {
     let (node, copy) = (&watched.node, ["topic", "copy", "a", "b", "--txn", "id"]);
     ok(node, &["produce", "a"], b"x\ny\n");
     ok(node, &copy, b"");
+    // The first only proves who the coordinator is.
+    watched.before(ApiKey::TxnOffsetCommit, |_, _| ());
     watched.before(ApiKey::TxnOffsetCommit, |_, node| {
         node(&["topic", "delete", "a", "-y"]);
         node(&["topic", "create", "a"]);

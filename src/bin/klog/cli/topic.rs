@@ -198,10 +198,11 @@ const COPY: Verb = Verb {
     name: "copy",
     about: "Make a topic like another one, with its records",
     more: "Keys, values, headers and timestamps stay as they are; so do partitions where both topics have equally many, and \
-           the codec unless -X compression.type names one.\n\n\
+           the codec unless -X compression.type names one. A target with message.timestamp.type=LogAppendTime, as the copy of such a \
+           topic is, gives records the time at which it gets them: -c message.timestamp.type=CreateTime keeps theirs.\n\n\
            With --txn every record comes exactly once, however often the copy is stopped, killed or run again: records and \
            positions go in the same transactions, the positions as those of a group named ID. Brokers forget these a week after the \
-           last run (offsets.retention.minutes). \
+           last run (offsets.retention.minutes). Each target of a source needs an ID of its own. \
            A source that has lost records (an unclean election) ends the copy with an error, also \
            where it has grown past the position again. Not seen: that a second such election has brought back an older log which is longer.",
     examples: &[

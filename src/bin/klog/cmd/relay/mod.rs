@@ -477,6 +477,17 @@ impl<'a> Relay<'a> {
         (at, trail)
     }
 
+    /// Has the group of the positions store one, and takes it back; to be called before anything is handed over. A former coordinator that stood
+    /// still tells old positions, and can store none: the one that the client knows after this has all that were committed.
+    pub fn prove_coordinator(&self, tp: &TopicPartition) -> Result<(), ClientError> {
+        let Some(group) = &self.positions else { return Ok(()) };
+        self.to.wait(async {
+            self.producer.send_offsets(group, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))]).await?;
+            self.producer.abort().await?;
+            self.producer.begin().await
+        })
+    }
+
     /// Settles, and begins the next transaction.
     pub fn turn(&mut self) -> anyhow::Result<()> {
         self.settle()?;

@@ -26,6 +26,8 @@ const APPEND: &str = "--append adds the records to those that it has";
 const FORGOTTEN: &str = "brokers know of no earlier run with this id into it, or forgot it (offsets.retention.minutes): --append adds all \
                          records to those that it has";
 
+type Noted = BTreeMap<TopicPartition, CommittedOffset>;
+
 /// Makes a topic like another one, with the records that are there now.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let name = |flag| TopicName::new(text(matches, flag).unwrap_or_default()).map_err(ClientError::from);
@@ -52,7 +54,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let txn = transactional_id(matches)?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
-    let goes_on = positions_of(&session, earlier, &to)?.keys().any(|tp| tp.topic == from);
+    let noted = noted_by(&session, earlier)?;
+    let goes_on = positions_in(&noted, &session, &to).keys().any(|tp| tp.topic == from);
     // A signal must not come between making the target and noting whose it is: no later run would go on.
     let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
     // Nor is the target made where the transactional id is refused.
@@ -69,7 +72,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 let failure = Failure::usage(format!("topic '{to}' exists already: -p, -r and -c are for one that is made"));
                 return Err(failure.hint("leave them out to add records to it as it is").into());
             }
-            if txn.is_some() && !goes_on {
+            if let Some(id) = txn.filter(|_| !goes_on) {
+                check_one_target(id, &noted, &from, &to)?;
                 talk.note(format!("all of {from} is copied: no earlier run with this id is known"));
             }
             there.partitions.len()
@@ -103,8 +107,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
     let mut relay = early_relay.map_or_else(|| Relay::new(&session, &session, txn, talk), Ok)?;
     relay.lead(&routes)?;
+    if let Some(tp) = tps.first().filter(|_| earlier.is_some()) {
+        relay.prove_coordinator(tp)?;
+    }
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
-    let before = positions_of(&session, earlier, &to)?;
+    let before = positions_in(&noted_by(&session, earlier)?, &session, &to);
     // Each run notes all partitions that the source has.
     let earlier_count = before.keys().filter(|tp| tp.topic == from).count();
     if 0 < earlier_count && keeps_partitions != (earlier_count == target_partitions) {
@@ -174,10 +181,22 @@ fn what_is_left(to: &TopicName, txn: Option<&str>, stored_count: u64) -> String 
     }
 }
 
-/// How far the runs with this transactional id came on their way to this target.
-fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
-    let Some(id) = id else { return Ok(BTreeMap::new()) };
-    let mut positions = session.wait(session.client.admin().group_offsets(id, None))?;
+/// What the runs with this transactional id have committed.
+fn noted_by(session: &Session, id: Option<&str>) -> Result<Noted, ClientError> {
+    id.map_or(Ok(Noted::new()), |id| session.wait(session.client.admin().group_offsets(id, None)))
+}
+
+/// An id has one position in each partition: runs that went to two targets by turns would each copy everything again.
+fn check_one_target(id: &str, noted: &Noted, from: &TopicName, to: &TopicName) -> Result<(), Failure> {
+    let mut targets = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| committed.metadata.split(' ').next());
+    let Some(other) = targets.find(|target| !target.is_empty() && *target != to.as_str()) else { return Ok(()) };
+    let failure = Failure::failed("other_target", format!("the id '{id}' copies {from} to {other}, and does not know what {to} has of it"));
+    Err(failure.hint(format!("each target needs an id of its own; a new one adds all records to those that {to} has")))
+}
+
+/// How far those runs came on their way to this target.
+fn positions_in(noted: &Noted, session: &Session, to: &TopicName) -> Noted {
+    let mut positions = noted.clone();
     let cluster = session.client.cluster();
     let note = target_note(to, cluster.topic_id(to));
     positions.retain(|tp, committed| {
@@ -186,7 +205,7 @@ fn positions_of(session: &Session, id: Option<&str>, to: &TopicName) -> anyhow::
         let is_remade = source.zip(cluster.topic_id(&tp.topic)).is_some_and(|(then, now)| then != now.to_string());
         [note.as_str(), to.as_str()].contains(&target.unwrap_or(&committed.metadata)) && !is_remade
     });
-    Ok(positions)
+    positions
 }
 
 /// Says what was done: so many records, and bytes.
