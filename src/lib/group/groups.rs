@@ -503,6 +503,13 @@ impl Groups {
             }
             group.not_written(record);
         }
+        if why == AppendFailure::NotReplicated {
+            for id in BTreeSet::from_iter(lost.records.iter().map(Record::group)) {
+                if let Some((group, mut turn)) = self.split_at(now, id, out) {
+                    group.write_again_soon(&mut turn);
+                }
+            }
+        }
         match lost.then {
             Then::Nothing => (),
             Then::Reply(ticket, reply) => out.push(Effect::Reply(ticket, reply.failed(error))),

@@ -16,7 +16,7 @@ pub(super) enum Timer {
     Member(MemberId),
     /// The member had that long to give partitions up, or to join again (`consumer/`).
     Step(MemberId),
-    /// The last assignment of the coordinator's own is old enough for another (`consumer/`).
+    /// The last assignment of the coordinator's own is old enough for another, or records are owed (`consumer/`).
     Assign,
 }
 

@@ -38,6 +38,9 @@ use assign::Wants;
 use member::{Consumer, Owners};
 use subscriptions::Subscriptions;
 
+/// After how long records are tried again that too few replicas took.
+const WRITTEN_AGAIN_MS: u64 = 1_000;
+
 /// What is written down under one key, or under the keys of one member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kept {
@@ -359,6 +362,14 @@ impl Group {
         });
     }
 
+    /// Sees that there is a next step: the last member may have left, and would be back with the next coordinator.
+    pub(super) fn write_again_soon(&mut self, turn: &mut Turn<'_>) {
+        if let Some(consumers) = self.consumers.as_mut().filter(|consumers| consumers.assign_timer.is_none() && !self.unwritten.is_empty())
+        {
+            turn.timers.arm(&self.id, Timer::Assign, &mut consumers.assign_timer, turn.now.tick.plus_ms(WRITTEN_AGAIN_MS));
+        }
+    }
+
     /// The tombstones that are owed where it is no such group any more. Without them the last records of those keys would stay for good, and bring
     /// their members back to whichever coordinator reads them next.
     pub(super) fn take_tombstones(&mut self) -> Vec<Record> {
@@ -469,6 +480,10 @@ impl Group {
     pub(super) fn assign_timer_rang(&mut self, turn: &mut Turn<'_>) {
         let Some(consumers) = &mut self.consumers else { return };
         consumers.assign_timer = None;
+        // What is written behind its tombstones would bring it back.
+        if self.phase == Phase::Dead {
+            return;
+        }
         let mut records = Vec::new();
         consumers.assign_if_due(&self.id, turn, &mut records);
         self.write(turn, records, None);
