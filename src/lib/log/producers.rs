@@ -292,7 +292,7 @@ impl Producer {
         };
         if origin == Origin::Client {
             let overtakes = verified.is_some_and(|verified| {
-                verified.lowest_sequence < batch.base_sequence
+                verified.lowest_sequence.is_before(Sequence::wrapped(batch.base_sequence))
                     || (verified.begins_at_zero && producer.is_none() && batch.base_sequence != 0)
             });
             match producer {

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{AppendError, Log, ValidBatch};
-use crate::types::WallMs;
 use crate::types::limits::PRODUCERS_PER_PARTITION_MAX;
+use crate::types::{Sequence, WallMs};
 use crate::wire::records::{BatchHeader, ControlType, ProducerStamp, control_batch};
 
 /// The end of a transaction, as its coordinator wants it written to a partition.
@@ -79,7 +79,7 @@ pub(super) struct Verification {
     guard: VerificationGuard,
     epoch: i16,
     /// Batches are lined up: none may overtake an earlier one that found no coordinator.
-    pub(super) lowest_sequence: i32,
+    pub(super) lowest_sequence: Sequence,
     /// The producer's epoch grows with each transaction, so its first batch here has sequence 0 in any case.
     pub(super) begins_at_zero: bool,
     at: WallMs,
@@ -93,13 +93,12 @@ impl Verifications {
         let last_guard = &mut self.last_guard;
         let known = self.asked.entry(by.id).or_insert_with(|| {
             *last_guard += 1;
-            let (guard, lowest_sequence) = (VerificationGuard(*last_guard), by.base_sequence);
+            let (guard, lowest_sequence) = (VerificationGuard(*last_guard), Sequence::wrapped(by.base_sequence));
             Verification { guard, epoch: by.epoch, lowest_sequence, begins_at_zero, at: now }
         });
-        if known.epoch < by.epoch {
-            (known.epoch, known.lowest_sequence) = (by.epoch, by.base_sequence);
-        } else if known.epoch == by.epoch {
-            known.lowest_sequence = known.lowest_sequence.min(by.base_sequence);
+        let sequence = Sequence::wrapped(by.base_sequence);
+        if known.epoch < by.epoch || (known.epoch == by.epoch && sequence.is_before(known.lowest_sequence)) {
+            (known.epoch, known.lowest_sequence) = (by.epoch, sequence);
         }
         known.guard
     }

@@ -118,6 +118,16 @@ impl Sequence {
         let sum = (i64::from(self.0) + i64::from(count)).rem_euclid(1 << 31);
         Sequence(i32::try_from(sum).expect("a remainder of 2^31 fits"))
     }
+
+    /// The sequence that any number comes to on the circle: −1 is the one before 0.
+    pub fn wrapped(number: i32) -> Sequence {
+        Sequence::ZERO.plus(number)
+    }
+
+    /// Of two, the earlier is the one from which the other is less than half the circle away.
+    pub fn is_before(self, other: Sequence) -> bool {
+        (1..1 << 30).contains(&other.plus(-self.0).0)
+    }
 }
 
 #[cfg(test)]
@@ -130,6 +140,8 @@ mod tests {
         assert_eq!(last.plus(1), Sequence::ZERO);
         assert_eq!(last.plus(3).get(), 2);
         assert_eq!(Sequence::ZERO.plus(-1), last);
+        let is_before = |one, other| Sequence::wrapped(one).is_before(Sequence::wrapped(other));
+        assert_eq!([is_before(1, 2), is_before(2, 2), is_before(i32::MAX, 0), is_before(0, i32::MAX)], [true, false, true, false]);
     }
 
     #[test]

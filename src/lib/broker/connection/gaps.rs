@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
+use crate::types::Sequence;
 use crate::types::limits::{GAPS_MAX, PRODUCER_BATCHES_KEPT};
 use crate::wire::records::{BatchHeader, BatchView};
 
@@ -17,15 +18,14 @@ pub struct Gaps(BTreeMap<u64, Gap>);
 
 struct Gap {
     epoch: i16,
-    sequence: i32,
+    sequence: Sequence,
     /// How many more batches can have been on their way. Whoever never sends the refused one again learns of that afterwards.
     behind_count: usize,
 }
 
 impl Gap {
-    /// Sequences wrap at 2³¹.
     fn is_before(&self, batch: &BatchHeader) -> bool {
-        self.epoch == batch.producer_epoch && (1..1 << 30).contains(&(batch.base_sequence.wrapping_sub(self.sequence) & i32::MAX))
+        self.epoch == batch.producer_epoch && self.sequence.is_before(Sequence::wrapped(batch.base_sequence))
     }
 }
 
@@ -46,7 +46,10 @@ impl Gaps {
         if GAPS_MAX <= self.0.len() {
             self.0.clear();
         }
-        self.0.insert(key, Gap { epoch: batch.producer_epoch, sequence: batch.base_sequence, behind_count: PRODUCER_BATCHES_KEPT - 1 });
+        self.0.insert(
+            key,
+            Gap { epoch: batch.producer_epoch, sequence: Sequence::wrapped(batch.base_sequence), behind_count: PRODUCER_BATCHES_KEPT - 1 },
+        );
     }
 
     /// Whether a batch has to wait for earlier ones. The log has a say (`is_missed`): those may have come to it by another leader.

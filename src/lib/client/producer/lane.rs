@@ -119,7 +119,7 @@ impl Lane {
         self.last_stored = Some(Instant::now());
         (self.failing_since, self.refusal) = (None, None);
         self.known_as = identity.map(|identity| identity.id).filter(|_| self.is_in_flight() || self.has_batches());
-        if self.stored_end.is_none_or(|known| is_before(known, end)) {
+        if self.stored_end.is_none_or(|known| known.is_before(end)) {
             self.stored_end = Some(end);
         }
     }
@@ -134,7 +134,7 @@ impl Lane {
     /// Whether something is stored behind a batch that was given up: by a broker that had forgotten the producer. The gap must not be closed
     /// then. The broker would take new records under sequences that it has for those that it has, and drop them.
     pub(super) fn is_overtaken(&self) -> bool {
-        self.resequence_from.zip(self.stored_end).is_some_and(|(from, end)| is_before(from, end))
+        self.resequence_from.zip(self.stored_end).is_some_and(|(from, end)| from.is_before(end))
     }
 
     /// It is not in flight any more, whatever became of it.
@@ -149,12 +149,12 @@ impl Lane {
 
     /// Whether a batch was refused as out of order for what befell, or may befall, one before it.
     pub(super) fn is_behind_a_failure(&self, sequence: Sequence) -> bool {
-        self.held || self.in_flight.iter().any(|other| is_before(*other, sequence))
+        self.held || self.in_flight.iter().any(|other| other.is_before(sequence))
     }
 
     /// Whether a batch before this sequence has no outcome yet.
     pub(super) fn has_before(&self, sequence: Sequence) -> bool {
-        self.again().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| is_before(other, sequence))
+        self.again().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| other.is_before(sequence))
     }
 
     /// Whether batches of earlier must leave before new ones, or come back first.
@@ -194,7 +194,7 @@ impl Lane {
 
     /// A batch came back, to go again in its place.
     pub(super) fn give_back(&mut self, batch: Batch) {
-        let place = self.again.iter().position(|other| is_before(batch.sequence, other.sequence)).unwrap_or(self.again.len());
+        let place = self.again.iter().position(|other| batch.sequence.is_before(other.sequence)).unwrap_or(self.again.len());
         self.again.insert(place, batch);
         self.failing_since.get_or_insert_with(Instant::now);
         self.held = true;
@@ -202,7 +202,7 @@ impl Lane {
 
     /// A batch that surely is not stored was given up.
     pub(super) fn give_up(&mut self, sequence: Sequence) {
-        let from = self.resequence_from.map_or(sequence, |from| if is_before(from, sequence) { from } else { sequence });
+        let from = self.resequence_from.map_or(sequence, |from| if from.is_before(sequence) { from } else { sequence });
         self.resequence_from = Some(from);
         self.held = true;
     }
@@ -223,7 +223,7 @@ impl Lane {
         self.held = false;
         self.known_as = None;
         if let Some(gap) = self.resequence_from.take() {
-            let before_gap = self.again.iter().take_while(|batch| is_before(batch.sequence, gap)).count();
+            let before_gap = self.again.iter().take_while(|batch| batch.sequence.is_before(gap)).count();
             self.resequence(before_gap, identity, gap);
         }
     }
@@ -260,12 +260,6 @@ impl Lane {
         self.failing_since.take_if(|_| self.again.is_empty());
         Vec::from(old)
     }
-}
-
-/// Sequences wrap: of two, the earlier is the one from which the other is less than half the circle away.
-fn is_before(one: Sequence, other: Sequence) -> bool {
-    let ahead = other.plus(-one.get()).get();
-    0 < ahead && ahead < 1 << 30
 }
 
 #[cfg(test)]
@@ -401,14 +395,5 @@ mod tests {
         assert!(lane.is_behind_a_failure(batches[1].sequence));
         lane.came_back(batches[0].sequence);
         assert!(!lane.is_behind_a_failure(batches[1].sequence));
-    }
-
-    #[test]
-    fn order_holds_where_sequences_wrap() {
-        let at = |number| Sequence::new(number).expect("positive");
-        assert!(is_before(at(1), at(2)));
-        assert!(!is_before(at(2), at(2)));
-        assert!(is_before(at(i32::MAX), at(0)));
-        assert!(!is_before(at(0), at(i32::MAX)));
     }
 }

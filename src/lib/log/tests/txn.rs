@@ -115,6 +115,16 @@ fn no_batch_overtakes_one_whose_coordinator_was_not_found() {
     assert!(matches!(append(&mut log, &asks(first, guard)), Err(AppendError::OutOfOrderSequence { .. })));
 }
 
+#[test]
+fn the_last_of_all_sequences_overtakes_none_that_is_zero() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    let (first, second) = (records(0, i32::MAX, &[b"a"]), records(0, 0, &[b"b"]));
+    asked(&mut log, &first, false).expect("may ask");
+    let guard = asked(&mut log, &second, false).expect("may ask");
+    assert_eq!([first, second].map(|batch| append(&mut log, &asks(batch, guard)).ok()), [Some(0), Some(1)]);
+}
+
 /// A producer that was replaced and its successor write at the same time, and the coordinator refuses the old one first.
 #[test]
 fn a_replaced_producer_takes_no_word_from_its_successor() {
