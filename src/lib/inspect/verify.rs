@@ -56,10 +56,11 @@ struct Place {
 /// Reads everything of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
     partition.check_whole()?;
+    let partition = &without_replaced(partition)?;
     let (mut verified, mut transactions) = (Verified::default(), Transactions::default());
     for (at, segment) in partition.segments.iter().enumerate() {
-        let next = partition.segments.get(at + 1).map(|next| next.base);
-        let places = verify_segment(segment, next, &mut transactions, &mut verified)?;
+        let next = partition.segments.get(at + 1);
+        let places = verify_segment(segment, next.map(|next| next.base), &mut transactions, &mut verified)?;
         verify_index(segment, &places, &mut verified)?;
         verify_time_index(segment, next, &places, &mut verified)?;
         // Without the index of offsets what is missing is found again, but what is too much stays: a repair that was interrupted leaves that.
@@ -70,6 +71,26 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     }
     verify_epochs(&partition.folder.join(EPOCH_FILE), &mut verified)?;
     Ok(verified)
+}
+
+/// The segments that count. One that compaction has put in the place of several gets its index of times last, when those are gone; until then
+/// they stand beside it, and the next start removes them.
+fn without_replaced(partition: &Partition) -> io::Result<Partition> {
+    let (mut segments, mut last) = (Vec::new(), None);
+    for (at, segment) in partition.segments.iter().enumerate() {
+        if Some(segment.base) <= last {
+            continue;
+        }
+        segments.push(segment.clone());
+        if let Some(next) = partition.segments.get(at + 1).filter(|_| !segment.path.with_extension("timeindex").exists()) {
+            scan_before(&segment.path, Some(next.base), |piece| {
+                if let Piece::Batch(batch) = piece {
+                    last = Some(batch.header().last_offset());
+                }
+            })?;
+        }
+    }
+    Ok(Partition { segments, ..partition.clone() })
 }
 
 /// What a segment lists as aborted, but for what the later one that has the marker lists too: an interrupted compaction leaves that in both.
@@ -173,7 +194,7 @@ fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) ->
 }
 
 /// An entry of 12 bytes: a timestamp, and the offset that has it, counted from the segment's first.
-fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], verified: &mut Verified) -> io::Result<()> {
+fn verify_time_index(segment: &Segment, next: Option<&Segment>, places: &[Place], verified: &mut Verified) -> io::Result<()> {
     let path = segment.path.with_extension("timeindex");
     let mut last: Option<(i64, i64)> = None;
     for (at, entry) in entries::<12>(&path)?.into_iter().enumerate() {
@@ -184,7 +205,7 @@ fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], ver
             Some((last_time, last_offset)) if time < last_time || offset < last_offset => {
                 format!("timestamp {time} at offset {offset} follows {last_time} at {last_offset}")
             }
-            _ if next.is_some_and(|next| next <= offset) => format!("offset {offset} belongs into the next segment"),
+            _ if next.is_some_and(|next| next.base <= offset) => format!("offset {offset} belongs into the next segment"),
             Some(_) | None => {
                 last = Some((time, offset));
                 continue;
@@ -193,9 +214,12 @@ fn verify_time_index(segment: &Segment, next: Option<i64>, places: &[Place], ver
         verified.problems.push(Problem { file: path.clone(), position: Some(at as u64 * 12), what });
         return Ok(());
     }
-    // That of a closed segment ends with the largest one, by which retention goes.
+    // That of a closed segment ends with the largest one, by which retention goes. The next file is there before a roll is done, and an entry
+    // cannot name a batch behind a gap of 2³² offsets.
+    let is_closed = next.map(|next| fs::metadata(&next.path)).transpose()?.is_some_and(|next| 0 < next.len());
+    let is_near = places.last().is_some_and(|place| u32::try_from(place.last.saturating_sub(segment.base)).is_ok());
     let (largest, indexed) = (places.iter().map(|place| place.time).max().filter(|time| 0 < *time), last.map(|(time, _)| time));
-    if let Some(largest) = largest.filter(|_| next.is_some() && path.exists() && largest != indexed) {
+    if let Some(largest) = largest.filter(|_| is_closed && is_near && path.exists() && largest != indexed) {
         verified.problems.push(Problem {
             file: path,
             position: None,
@@ -228,4 +252,20 @@ fn verify_epochs(path: &Path, verified: &mut Verified) -> io::Result<()> {
         verified.problems.push(Problem { file: path.to_owned(), position: None, what });
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repair would advise deleting records for it.
+    #[test]
+    fn nothing_that_a_start_expects_is_damage() {
+        let mut found = Vec::new();
+        crate::log::tests::sound::each(|what, folder| {
+            let partitions = super::super::partitions(folder).expect("reads");
+            found.extend(verify(&partitions[0]).expect("reads").problems.iter().map(|problem| format!("{what}: {problem}")));
+        });
+        assert_eq!(found, [""; 0]);
+    }
 }

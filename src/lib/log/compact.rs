@@ -355,7 +355,9 @@ impl Log {
         if dirty == 0 || !(enough || late) {
             return Ok(None);
         }
-        let aborted = self.aborted(self.start, end).map_err(|error| failed(io::Error::other(error)))?;
+        // The first segment is cleaned whole, also what lies below the start.
+        let aborted =
+            self.aborted(sources.first().map_or(self.start, |source| source.base), end).map_err(|error| failed(io::Error::other(error)))?;
         let last_of = |producer: &Producer| match producer.batches.back() {
             Some(batch) => LastOfProducer::Records { last: batch.last.get() },
             None => LastOfProducer::Marker { epoch: producer.epoch },

@@ -21,7 +21,7 @@ mod segment;
 mod snapshot;
 mod spare;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod txn;
 mod validate;
 

@@ -10,7 +10,7 @@ use crate::wire::records::TimestampType;
 const SEGMENT_BYTES: u32 = 2000;
 
 /// A log of small segments.
-fn small(folder: &Path, policy: &str) -> Log {
+pub(super) fn small(folder: &Path, policy: &str) -> Log {
     open(folder, &small_config(policy), CLEAN)
 }
 
@@ -22,7 +22,7 @@ fn small_config(policy: &str) -> Arc<LogConfig> {
 }
 
 /// Appends one record of that time.
-fn put(log: &mut Log, key: u8, value: &[u8], timestamp: i64) {
+pub(super) fn put(log: &mut Log, key: u8, value: &[u8], timestamp: i64) {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(timestamp, Some(&[key]), Some(value), &[]).expect("room");
     let batch = ValidBatch::trusted(Bytes::from(builder.finish())).expect("a batch");
@@ -30,7 +30,7 @@ fn put(log: &mut Log, key: u8, value: &[u8], timestamp: i64) {
 }
 
 /// Compacts what is due. `see` looks at the log before and after each exchange.
-fn compact(log: &mut Log, mut see: impl FnMut(&Log)) {
+pub(super) fn compact(log: &mut Log, mut see: impl FnMut(&Log)) {
     let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
     let exchange = |made: &mut Compacted| {
         see(log);
@@ -148,7 +148,7 @@ fn last_of_keys(log: &Log) -> BTreeMap<Vec<u8>, (i64, Vec<u8>)> {
 }
 
 /// A log whose first three segments become one, with an aborted transaction among them.
-fn three_to_be_merged(folder: &Path) -> Log {
+pub(super) fn three_to_be_merged(folder: &Path) -> Log {
     let mut log = small(folder, "compact");
     put(&mut log, 0, b"overwritten in the same new segment", NOW.0);
     put(&mut log, 1, b"stays", NOW.0);
@@ -168,6 +168,19 @@ fn three_to_be_merged(folder: &Path) -> Log {
     log
 }
 
+/// Ends a log after so many steps of an exchange, and gives how many there are.
+pub(super) fn crash_amid_exchange(log: Log, taken: usize) -> usize {
+    let mut steps_count = 0;
+    let crash = |made: &mut Compacted| {
+        let steps = made.steps(log.folder());
+        steps_count = steps.len();
+        steps.into_iter().take(taken).try_for_each(|step| step.take())?;
+        Ok(false)
+    };
+    log.compact_job(NOW, log.end()).expect("a job").expect("is due").run(crash).expect("runs");
+    steps_count
+}
+
 #[test]
 fn a_crash_amid_an_exchange_loses_nothing() {
     for opened in [DIED, POWER] {
@@ -181,15 +194,7 @@ fn a_crash_amid_an_exchange_loses_nothing() {
             let told = |log: &Log| log.aborted(Offset::ZERO, log.end()).expect("reads");
             let (end, records, aborted) = (log.end(), last_of_keys(&log), told(&log));
 
-            let job = log.compact_job(NOW, end).expect("a job").expect("is due");
-            let crash = |made: &mut Compacted| {
-                let steps = made.steps(log.folder());
-                steps_count = steps.len();
-                steps.into_iter().take(taken).try_for_each(|step| step.take())?;
-                Ok(false)
-            };
-            job.run(crash).expect("runs");
-            drop(log);
+            steps_count = crash_amid_exchange(log, taken);
             // What was synced is not read again.
             let log = open(folder.path(), &small_config("compact"), OpenAs { recovery_point: end, ..opened });
             assert_eq!((log.end(), last_of_keys(&log), told(&log)), (end, records, aborted), "{opened:?}, {taken} of {steps_count}");

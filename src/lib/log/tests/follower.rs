@@ -334,12 +334,11 @@ fn segments_go_also_where_others_cannot_be_synced() {
     assert!(!file(0, "log").exists() && log.start() == offset(3));
 }
 
-#[test]
-fn a_gap_that_no_index_can_count_over_is_no_damage() {
-    const FAR: i64 = 5_000_000_000;
-    let folder = tempfile::tempdir().expect("a folder");
-    let config = config(&[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);
-    let mut follower = open(folder.path(), &config, CLEAN);
+/// An offset that no index of a segment at 0 can name.
+const FAR: i64 = 5_000_000_000;
+
+/// Gives an empty follower closed segments with a record at 0 and one at [`FAR`].
+pub(super) fn with_long_gap(mut follower: Log) -> Log {
     for (key, base) in [0, FAR].into_iter().enumerate() {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         builder.append(NOW.0, Some(&key.to_be_bytes()), Some(b"v"), &[]).expect("room");
@@ -348,6 +347,14 @@ fn a_gap_that_no_index_can_count_over_is_no_damage() {
         follower.append_as_follower(&bytes, NOW).expect("appends");
     }
     follower.roll(NOW).expect("rolls");
+    follower
+}
+
+#[test]
+fn a_gap_that_no_index_can_count_over_is_no_damage() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = config(&[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);
+    let mut follower = with_long_gap(open(folder.path(), &config, CLEAN));
     let job = follower.compact_job(WallMs(NOW.0 + 1), follower.end()).expect("a job").expect("is due");
     job.run(|made| follower.compacted(made)).expect("runs");
     drop(follower);

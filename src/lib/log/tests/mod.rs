@@ -7,6 +7,7 @@ mod follower;
 mod gathered;
 mod golden;
 mod model;
+pub(crate) mod sound;
 mod spare;
 mod txn;
 
