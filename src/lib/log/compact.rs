@@ -33,7 +33,7 @@ use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchView, split_batches};
 
 /// Where the replacements are written.
-pub(super) const COMPACTING: &str = "compacting";
+pub const COMPACTING: &str = "compacting";
 /// With so many steps of an exchange the new `.log` has come.
 const STEPS_UNTIL_LOG: usize = 4;
 /// So much is gathered for one write.

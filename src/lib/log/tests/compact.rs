@@ -170,14 +170,17 @@ pub(super) fn three_to_be_merged(folder: &Path) -> Log {
 
 /// Ends a log after so many steps of an exchange, and gives how many there are.
 pub(super) fn crash_amid_exchange(log: Log, taken: usize) -> usize {
-    let mut steps_count = 0;
+    let (mut steps_count, work, aside) = (0, log.folder().join(COMPACTING), log.folder().with_extension("aside"));
     let crash = |made: &mut Compacted| {
         let steps = made.steps(log.folder());
         steps_count = steps.len();
         steps.into_iter().take(taken).try_for_each(|step| step.take())?;
+        // A job that ends clears its folder away; a crash does not.
+        std::fs::rename(&work, &aside).and_then(|()| std::fs::create_dir(&work)).expect("moves");
         Ok(false)
     };
     log.compact_job(NOW, log.end()).expect("a job").expect("is due").run(crash).expect("runs");
+    std::fs::rename(aside, work).expect("moves back");
     steps_count
 }
 
