@@ -362,7 +362,8 @@ fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
 fn one_id_does_not_copy_to_two_targets_by_turns() {
     let node = Node::start();
     ok(&node, &["produce", "a"], b"1\n");
-    ["b", "c"].iter().for_each(|to| _ = ok(&node, &["topic", "copy", "a", to, "--txn", "id"], b""));
+    ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
+    fails(&klog(&node, &["topic", "copy", "a", "c", "--txn", "id"], b""), 0, &["has copied a to b so far"]);
     fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b""), 1, &["copies a to c", "an id of its own"]);
     until_committed(&node, "b", "1\n");
 }

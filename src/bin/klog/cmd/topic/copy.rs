@@ -56,6 +56,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let earlier = txn.filter(|_| there.is_some());
     let noted = noted_by(&session, earlier)?;
     let goes_on = positions_in(&noted, &session, &to).keys().any(|tp| tp.topic == from);
+    if let (Some(id), Some(other), false) = (earlier, other_target(&noted, &from, &to), goes_on) {
+        let message =
+            format!("topic '{to}' exists already, and what it has of {from} is not known: the id '{id}' copies {from} to {other}");
+        let hint = format!("each target needs an id of its own; with a new one {APPEND}");
+        return Err(Failure::failed("topic_exists", message).hint(hint).into());
+    }
     // A signal must not come between making the target and noting whose it is: no later run would go on.
     let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
     // Nor is the target made where the transactional id is refused.
@@ -72,13 +78,17 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 let failure = Failure::usage(format!("topic '{to}' exists already: -p, -r and -c are for one that is made"));
                 return Err(failure.hint("leave them out to add records to it as it is").into());
             }
-            if let Some(id) = txn.filter(|_| !goes_on) {
-                check_one_target(id, &noted, &from, &to)?;
+            if txn.is_some() && !goes_on {
                 talk.note(format!("all of {from} is copied: no earlier run with this id is known"));
             }
             there.partitions.len()
         }
         None => {
+            if let Some(other) = other_target(&noted_by(&session, txn).unwrap_or_default(), &from, &to) {
+                talk.warn(format!(
+                    "this id has copied {from} to {other} so far, and will not go on there: each target needs one of its own"
+                ));
+            }
             let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
             let mut new = session.wait(like(&session.client, &source))?;
             new.name = to.to_string();
@@ -186,12 +196,11 @@ fn noted_by(session: &Session, id: Option<&str>) -> Result<Noted, ClientError> {
     id.map_or(Ok(Noted::new()), |id| session.wait(session.client.admin().group_offsets(id, None)))
 }
 
-/// An id has one position in each partition: runs that went to two targets by turns would each copy everything again.
-fn check_one_target(id: &str, noted: &Noted, from: &TopicName, to: &TopicName) -> Result<(), Failure> {
+/// Where else they have copied this source to. An id has one position in each partition: runs that went to two targets by turns would each copy
+/// everything again.
+fn other_target<'a>(noted: &'a Noted, from: &TopicName, to: &TopicName) -> Option<&'a str> {
     let mut targets = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| committed.metadata.split(' ').next());
-    let Some(other) = targets.find(|target| !target.is_empty() && *target != to.as_str()) else { return Ok(()) };
-    let failure = Failure::failed("other_target", format!("the id '{id}' copies {from} to {other}, and does not know what {to} has of it"));
-    Err(failure.hint(format!("each target needs an id of its own; a new one adds all records to those that {to} has")))
+    targets.find(|target| !target.is_empty() && *target != to.as_str())
 }
 
 /// How far those runs came on their way to this target.
