@@ -139,8 +139,27 @@ fn records_that_come_before_their_settings_end_no_mirror_that_follows() {
     ok(&to, &["topic", "config", "set", "t", "message.timestamp.before.max.ms=1000"], b"");
     ok(&from, &["produce", "t", "--timestamp", "1000"], b"3\n");
     mirror.says("offset 3 was not stored");
-    assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
+    assert_eq!(until("it ends", LONG, || mirror.child.try_wait().unwrap()).code(), Some(1));
     check(&to, &["consume", "t", "-e"], &all);
+}
+
+/// A script raises the limits of one topic after the other.
+#[test]
+fn many_refusals_end_no_mirror_nor_have_it_forget_the_way_of_a_group_that_lags() {
+    let (from, to, topics) = (Node::start(), Node::start(), ["a", "b", "c", "d"]);
+    ok(&from, &[&["topic", "create", "-c", "max.message.bytes=2000"][..], &topics].concat(), b"");
+    // With each marker the offsets of both sides drift apart, more often than a commit can note.
+    ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
+    let _mirror = Follower::start(from.address(), &to);
+    until_it_has(&to, "t", &lines(1..=600));
+    let large = "x".repeat(3000) + "\n";
+    for topic in topics {
+        ok(&from, &["topic", "config", "set", topic, "max.message.bytes=9000"], b"");
+        ok(&from, &["produce", topic], large.as_bytes());
+        until_it_has(&to, topic, &large);
+    }
+    check(&from, &["consume", "t", "-g", "g", "-c", "2"], "1\n2\n");
+    until("the group is moved", LONG, || (klog(&to, &["group", "export", "g"], b"").stdout == b"t,0,2\n").then_some(()));
 }
 
 #[test]

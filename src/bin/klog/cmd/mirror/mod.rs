@@ -40,7 +40,7 @@ const METADATA_BYTES_MAX: usize = 4000;
 const NOTES_KEPT_FOR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// What the names of the groups begin with that hold positions of mirrors, unless they are named otherwise.
 const GROUP: &str = "klog-mirror";
-/// How often in a row who follows begins anew for a record that the target's settings refuse: its leader may hear of new ones a moment later.
+/// How often who follows begins anew for one record that the target's settings refuse: its leader may hear of new ones a moment later.
 const REFUSALS_MAX: u32 = 3;
 /// What to do where the target lacks what it had got.
 const FROM_ITS_START: &str = "the same command mirrors it from its start";
@@ -354,13 +354,37 @@ impl Mirror {
         Ok(relay)
     }
 
-    /// Does after a refusal what the next run would: records may have come before the settings that let them into the source were looked at.
+    /// Goes on after a refusal, where there is hope: the record may have come before the setting that let it into the source was looked at.
+    fn outlive(
+        &self,
+        error: &anyhow::Error,
+        failed: &mut Relay<'_>,
+        later: Later<'_>,
+        refusals: &mut BTreeMap<(TopicPartition, u64), u32>,
+    ) -> Option<(Relay<'_>, Settled)> {
+        let count = Some(refusals.entry(failed.unstored()?).or_default()).filter(|count| is_refusal(error) && **count < REFUSALS_MAX)?;
+        match *count {
+            0 => self.talk.note(format!("{error:#}; it is tried again with the settings that the source has now")),
+            _ => self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX * *count).await }),
+        }
+        *count += 1;
+        self.anew(failed, later).inspect_err(|error| self.talk.explain(format!("{error:#}"))).ok()
+    }
+
+    /// Does what the next run would.
     fn anew(&self, failed: &mut Relay<'_>, later: Later<'_>) -> anyhow::Result<(Relay<'_>, Settled)> {
-        self.commit(&failed.salvage())?;
+        let salvaged = failed.salvage();
+        self.commit(&salvaged)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let topics = self.make_all(later(&source), &*self.target()?)?;
         anyhow::ensure!(!topics.is_empty(), "no topic is left to be mirrored");
-        let begin = self.begin(&topics, &BTreeSet::new(), true)?;
+        let mut begin = self.begin(&topics, &BTreeSet::new(), true)?;
+        // A commit has room for the last steps of a trail alone, and groups that lag need the earlier ones.
+        for (tp, whole) in salvaged {
+            if let Some(noted) = begin.noted.get_mut(&tp).filter(|noted| noted.0 == whole.0) {
+                *noted = whole;
+            }
+        }
         Ok((self.relay(&topics, &begin)?.counting_on(failed), begin.noted))
     }
 
@@ -373,28 +397,18 @@ impl Mirror {
         let began = Instant::now();
         let mut progress = self.talk.progress("mirrored", (!follow).then_some(u64::try_from(begin.total)?), Unit::Records);
         let mut settled = begin.noted;
-        let (mut moved, mut is_behind, mut refusals_count) = (BTreeSet::new(), false, 0);
+        let (mut moved, mut is_behind, mut refusals) = (BTreeSet::new(), false, BTreeMap::new());
         let pumped = loop {
             let pumped = relay.pump(&mut stop, Some(Instant::now() + CHECKPOINT_EVERY), |stored| progress.set(stored));
             let pumped = pumped.and_then(|pumped| relay.settle().map(|now| settled.extend(now)).map(|()| pumped));
-            if let (Err(error), Some(later)) = (&pumped, later)
-                && is_refusal(error)
-                && refusals_count < REFUSALS_MAX
-                && !stop.asked()
+            if let (Err(error), Some(later), false) = (&pumped, later, stop.asked())
+                && let Some(anew) = self.outlive(error, &mut relay, later, &mut refusals)
             {
-                self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX * refusals_count).await });
-                refusals_count += 1;
-                self.talk.explain(format!("{error:#}; it is tried again with the settings that the source has now"));
-                match self.anew(&mut relay, later) {
-                    Ok(anew) => {
-                        (relay, settled) = anew;
-                        continue;
-                    }
-                    Err(error) => self.talk.explain(format!("{error:#}")),
-                }
+                (relay, settled) = anew;
+                continue;
             }
             let pumped = pumped.map_err(|error| self.give_up(&mut relay, error, &stop))?;
-            refusals_count = 0;
+            refusals.clear();
             let checked = self.checkpoint(&mut relay, &mut settled, &mut moved, later.filter(|_| pumped == Pumped::Time));
             match checked {
                 // Records go on for as long as they can, and the next checkpoint makes up for this one.

@@ -75,6 +75,8 @@ struct Ledger {
     stored: u64,
     /// The first of each target that has one.
     failures: BTreeMap<TopicName, Failure>,
+    /// The first record that was not stored: where it was to go, and its offset in the source.
+    unstored: Option<(TopicPartition, u64)>,
     /// Sources whose target has lost records that it had stored.
     cut: BTreeSet<TopicPartition>,
 }
@@ -400,6 +402,11 @@ impl<'a> Relay<'a> {
         }
     }
 
+    /// The first record that was not stored: where it was to go, and its offset in the source.
+    pub fn unstored(&self) -> Option<(TopicPartition, u64)> {
+        lock(&self.ledger).unstored.clone()
+    }
+
     /// How many records were stored.
     pub fn stored(&self) -> u64 {
         lock(&self.ledger).stored
@@ -539,7 +546,11 @@ impl Ledger {
     fn take(&mut self, deliveries: &Deliveries) {
         let failed = match deliveries.outcome() {
             Ok(_) => self.take_stored(deliveries).err(),
-            Err(error) => Some(failure(deliveries, deliveries.tags().next().unwrap_or_default(), error)),
+            Err(error) => {
+                let offset = deliveries.tags().next().unwrap_or_default();
+                self.unstored.get_or_insert_with(|| (deliveries.tp().clone(), offset));
+                Some(failure(deliveries, offset, error))
+            }
         };
         if let Some(failure) = failed {
             self.failures.entry(deliveries.tp().topic.clone()).or_insert(failure);
