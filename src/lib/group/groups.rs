@@ -159,6 +159,7 @@ impl Groups {
             Event::Late(append) => self.late(now, append, out),
             Event::Refused(append, why) => {
                 if let Some(lost) = self.appends.take(append) {
+                    self.unstage(&lost);
                     self.give_up(now, lost, why, out);
                 }
             }
@@ -484,18 +485,19 @@ impl Groups {
         }
     }
 
-    fn give_up(&mut self, now: Now, lost: UnderWay, why: AppendFailure, out: &mut Vec<Effect>) {
-        let error = GroupError::NotCommitted(why);
+    /// Offsets of a transaction that were not appended. What is only late may count yet, when its transaction is committed.
+    fn unstage(&mut self, lost: &UnderWay) {
         if lost.producer_id.is_some()
-            && why != AppendFailure::NotReplicated
             && let Some(id) = lost.records.first().map(Record::group)
             && let Some(group) = self.groups.get_mut(id)
         {
-            // What is only late may count yet, when its transaction is committed.
             group.not_staged(lost.id, &lost.records);
-            let id = id.clone();
-            self.drop_if_vacant(&id);
+            self.drop_if_vacant(id);
         }
+    }
+
+    fn give_up(&mut self, now: Now, lost: UnderWay, why: AppendFailure, out: &mut Vec<Effect>) {
+        let error = GroupError::NotCommitted(why);
         for record in &lost.records {
             let Some(group) = self.groups.get_mut(record.group()) else { continue };
             if matches!(record, Record::Group(_, None) | Record::Consumers(_, None)) {
@@ -503,7 +505,7 @@ impl Groups {
             }
             group.not_written(record);
         }
-        if why == AppendFailure::NotReplicated {
+        if matches!(why, AppendFailure::NotReplicated | AppendFailure::Storage) {
             for id in BTreeSet::from_iter(lost.records.iter().map(Record::group)) {
                 if let Some((group, mut turn)) = self.split_at(now, id, out) {
                     group.write_again_soon(&mut turn);

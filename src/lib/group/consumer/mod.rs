@@ -38,7 +38,7 @@ use assign::Wants;
 use member::{Consumer, Owners};
 use subscriptions::Subscriptions;
 
-/// After how long records are tried again that too few replicas took.
+/// After how long records are tried again that too few replicas took, or the disk did not.
 const WRITTEN_AGAIN_MS: u64 = 1_000;
 
 /// What is written down under one key, or under the keys of one member.
