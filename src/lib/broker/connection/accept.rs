@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::socket::{Backlog, Shutdown, SockaddrStorage, bind, listen, setsockopt, shutdown, sockopt};
+use rustix::net::connect_unspec;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -144,6 +145,8 @@ async fn pace(node: &Node) {
 async fn listen_again(listener: TcpListener) -> io::Result<TcpListener> {
     let address = listener.local_addr()?;
     let socket = listener.into_std()?;
+    // One that was shut down twice, by this node and by who paused it, would hand that down to every connection.
+    let _ = connect_unspec(&socket);
     let again = || {
         // A port that the system had chosen was given back, and any other is still bound.
         bind(socket.as_raw_fd(), &SockaddrStorage::from(address))
