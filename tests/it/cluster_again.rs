@@ -7,11 +7,13 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::cluster_local::{Foreground, Place, is_empty, roles};
+use crate::raw::Raw;
 use crate::support::{LONG, ending_signals, until};
 
 /// The data of a node become another node's, which only the next start can find out.
@@ -509,7 +511,38 @@ fn who_votes_is_known_after_an_add_that_was_interrupted() {
     [Signal::SIGINT, Signal::SIGCONT].into_iter().for_each(signal);
     // On a busy machine it may have been done before it was stopped.
     let said = String::from_utf8(adding.wait_with_output().unwrap().stderr).unwrap();
-    let state: Value = serde_json::from_slice(&fs::read(place.clusters().join("dev/cluster.json")).unwrap()).unwrap();
-    assert_eq!(state["nodes"].as_array().unwrap().iter().filter(|node| node["voter"] == true).count(), voters_count(), "{said}");
+    assert_eq!(noted_voters_count(&place), voters_count(), "{said}");
     assert_eq!(said.contains("both nodes vote"), voters_count() == 2, "{said}");
+}
+
+fn noted_voters_count(place: &Place) -> usize {
+    let state: Value = serde_json::from_slice(&fs::read(place.clusters().join("dev/cluster.json")).unwrap()).unwrap();
+    state["nodes"].as_array().unwrap().iter().filter(|node| node["voter"] == true).count()
+}
+
+/// Node 2 is away when the third comes, so both begin to vote when it is back. One that was cut off a moment ago would cost the controller.
+#[test]
+fn who_votes_is_known_when_a_node_is_back() {
+    for (away, back) in [("stop 2", "start 2"), ("isolate 2", "heal")] {
+        let place = Place::new();
+        place.cluster("up -d -n 2 --port auto --set broker.session.timeout.ms=5000").good();
+        place.cluster(away).good();
+        place.cluster("add").good();
+        assert_eq!(noted_voters_count(&place), 1, "{away}");
+        place.cluster(back).good();
+        assert_eq!(noted_voters_count(&place), 3, "{away}");
+    }
+}
+
+#[test]
+fn a_node_that_was_paused_twice_takes_clients_again() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    let address = place.status()["nodes"][1]["address"].as_str().unwrap().to_owned();
+    ["pause 2", "pause 2", "resume 2"].into_iter().for_each(|verb| drop(place.cluster(verb).good()));
+    until("it answers", LONG / 2, || {
+        let mut client = Raw::connect(&address).ok()?;
+        // A connection that is shut down from its birth may still serve what came with it.
+        (0..3).try_for_each(|_| client.send(0, &ApiVersionsRequest::default()).and_then(|_| client.read_frame()).ok()?.map(drop))
+    });
 }

@@ -62,6 +62,16 @@ fn a_cluster_that_a_voter_has_left_comes_back_with_its_records() {
     assert_eq!(read(&place, "t"), "a\n");
 }
 
+/// It has a replica on every node, for which there would be no room.
+#[test]
+fn the_topic_of_a_start_that_was_interrupted_keeps_no_node() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.klog(&["topic", "create", "-q", "klog-probe", "-r", "3"]).good();
+    place.ended("decommission 3 -y").good();
+    assert_eq!(ids(&place), [1, 2]);
+}
+
 #[test]
 fn voters_go_until_one_is_left() {
     let place = Place::new();

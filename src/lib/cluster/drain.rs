@@ -38,6 +38,8 @@ pub struct Begun {
     pub moves: Vec<Move>,
     /// Where the partitions were, or were to go, that were sent elsewhere.
     before: BTreeMap<TopicPartition, Vec<BrokerId>>,
+    /// Whether the others may have been told to forget the node.
+    pub is_leaving: bool,
 }
 
 impl ClusterState {
@@ -55,9 +57,10 @@ impl ClusterState {
         let (cluster, moving) = client.admin().after_reassignments().await?;
         let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id).collect();
         // Brokers still speak of a node that died just now, and one that runs may be cut off, fenced or unregistered.
-        let serves = |other: BrokerId| self.runs(other) && self.reaches_majority(other) && cluster.brokers.contains_key(&other);
+        let serves = |other: BrokerId| self.takes_part(other) && cluster.brokers.contains_key(&other);
         elects_without(id, &quorum, serves)?;
-        let mut moves = moves(cluster.topics.values(), id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
+        let topics = cluster.topics.values().filter(|topic| topic.name.as_str() != probe::TOPIC);
+        let mut moves = moves(topics, id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
         moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
         Ok((moves, cluster))
@@ -75,6 +78,10 @@ impl ClusterState {
 
     fn runs(&self, id: BrokerId) -> bool {
         self.node(id).is_ok_and(|node| node.state() == State::Running)
+    }
+
+    fn takes_part(&self, id: BrokerId) -> bool {
+        self.runs(id) && self.reaches_majority(id)
     }
 
     async fn client_without(&self, id: BrokerId) -> Result<Client, ClusterError> {
@@ -144,10 +151,7 @@ impl Cluster {
             return Ok(());
         }
         let forgetting = async {
-            if let Some(other) = self.state.nodes.iter().find(|node| node.id() != id && node.state() == State::Running) {
-                // One that stays is taken away by whoever tries out a node next.
-                probe::delete(&Address::of(other), &self.home.secret()?).await.unwrap_or_default();
-            }
+            self.delete_probe(id).await?;
             // It has replicas until its death is known, if somebody made a topic meanwhile.
             loop {
                 match self.leave_quorum(id).await {
@@ -163,6 +167,15 @@ impl Cluster {
         self.home.write(&self.state)
     }
 
+    /// Has another node than this one delete the topic that a start leaves if it is interrupted. One that stays is taken away by whoever tries
+    /// out a node next.
+    async fn delete_probe(&self, id: BrokerId) -> Result<(), ClusterError> {
+        if let Some(other) = self.state.nodes.iter().find(|node| node.id() != id && self.state.takes_part(node.id())) {
+            probe::delete(&Address::of(other), &self.home.secret()?).await.unwrap_or_default();
+        }
+        Ok(())
+    }
+
     /// Moves all replicas off a node. What is begun is noted in `begun` first: where this fails, or is dropped, [`Cluster::call_off`] takes back
     /// what of it is still under way.
     pub async fn drain(&self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
@@ -170,7 +183,8 @@ impl Cluster {
         loop {
             let (moves, cluster) = self.state.plan(id).await?;
             if moves.is_empty() {
-                return Ok(());
+                let has_probe = cluster.topics.keys().any(|name| name.as_str() == probe::TOPIC);
+                return if has_probe { self.delete_probe(id).await } else { Ok(()) };
             }
             begun.moves.extend(moves.iter().cloned());
             let mut asked = Vec::new();
@@ -239,9 +253,13 @@ impl Cluster {
     pub async fn decommission(&mut self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
         // It may be one of two voters, and then its going needs its own vote: so it runs until it is out.
         let quorum = loop {
+            begun.is_leaving = true;
             match self.leave_quorum(id).await {
                 // Somebody made a topic there after the last look.
-                Err(error) if has_replicas(&error) => self.drain(id, begun).await?,
+                Err(error) if has_replicas(&error) => {
+                    begun.is_leaving = false;
+                    self.drain(id, begun).await?;
+                }
                 left => break left?,
             }
         };
@@ -284,12 +302,19 @@ impl Cluster {
         }
     }
 
+    /// Writes down who votes, where nodes that follow are to begin with that and were not there for it so far.
+    pub(super) async fn note_new_voters(&mut self) -> Result<(), ClusterError> {
+        let (voters, followers): (Vec<&NodeState>, Vec<&NodeState>) = self.state.nodes.iter().partition(|node| node.voter);
+        let followers_count = followers.iter().filter(|node| self.state.takes_part(node.id())).count();
+        if (Voting { voters_count: voters.len(), followers_count }).lacks_voter() { self.note_voters().await } else { Ok(()) }
+    }
+
     /// Writes down who votes, once that is settled: too few voters, or an even number, take in nodes that follow. What the nodes do not say is
     /// left as it is, for it is not what anybody waits for.
     pub(super) async fn note_voters(&mut self) -> Result<(), ClusterError> {
         let voting = |quorum: &QuorumInfo| Voting {
             voters_count: quorum.voters.len(),
-            followers_count: quorum.observers.iter().filter(|observer| self.state.runs(observer.id)).count(),
+            followers_count: quorum.observers.iter().filter(|observer| self.state.takes_part(observer.id)).count(),
         };
         let settled = async {
             let running = self.state.nodes.iter().filter(|node| node.state() == State::Running).map(NodeState::address);

@@ -60,7 +60,8 @@ impl Cluster {
     pub async fn tell_faults(&mut self) -> Result<(), ClusterError> {
         self.home.write(&self.state)?;
         let running: Vec<BrokerId> = self.state.nodes.iter().filter(|node| node.state() == State::Running).map(|node| node.id()).collect();
-        self.tell_faults_to(&running).await
+        self.tell_faults_to(&running).await?;
+        self.note_new_voters().await
     }
 
     /// Tells these nodes, all of them, and gives the first failure.

@@ -130,7 +130,8 @@ impl Cluster {
     /// Lets it go on. What was done to the network meanwhile was told to the others alone, so it is told now.
     pub async fn resume(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         self.to_process(id, |process| process.signal(Signal::CONT))?;
-        self.tell_faults_to(&[id]).await
+        self.tell_faults_to(&[id]).await?;
+        self.note_new_voters().await
     }
 
     fn to_process(&self, id: BrokerId, act: impl FnOnce(&Process) -> io::Result<bool>) -> Result<(), ClusterError> {
@@ -187,6 +188,8 @@ impl Cluster {
         let mut undo = Undo::new(&self.home, Before::Was(Box::new(self.state.clone())));
         let readiness = self.start_as_far(ids, program, &[], &mut undo).await?;
         undo.disarm();
+        // They run, whether or not this can be written.
+        self.note_new_voters().await.unwrap_or_default();
         Ok(readiness)
     }
 

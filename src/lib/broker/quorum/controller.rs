@@ -452,13 +452,17 @@ impl Term<'_> {
         let members = self.node.quorum.roles.members();
         let driver = &self.node.quorum.driver;
         let (me, image) = (self.node.id(), self.node.image());
-        let (sent_away, mut heard) = (self.sent_away(), BTreeSet::from([me]));
-        if !members.voters.is_disjoint(&sent_away)
+        let (sent_away, mut heard, mut behind) = (self.sent_away(), BTreeSet::from([me]), BTreeSet::new());
+        let lacks_voter = Voting { voters_count: members.voters.len(), followers_count: members.learners.len() }.lacks_voter();
+        if (lacks_voter || !members.voters.is_disjoint(&sent_away))
             && let Ok(status) = self.node.quorum.status().await
         {
             heard.extend(status.progress.iter().filter(|(_, progress)| progress.active).map(|(id, _)| *id));
+            // An epoch is the index of its registration, or more where the log has begun anew.
+            let newest = image.brokers().map(|broker| broker.epoch.get().unsigned_abs()).max().unwrap_or(0).min(status.commit_index);
+            behind.extend(status.progress.iter().filter(|(_, progress)| progress.matched < newest).map(|(id, _)| *id));
         }
-        match change_of_members(&members, &image, &sent_away, &heard) {
+        match change_of_members(&members, &image, &sent_away, &heard, &behind) {
             None => (),
             // A leader does not strike itself off: the next one does.
             Some(Change::Remove(id)) if id == me => drop(driver.give(DriverAsk::HandOver)),
@@ -472,12 +476,14 @@ impl Term<'_> {
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
 /// may be the only voter. A voter stays for as long as the others are no majority without it: nobody could take it in again. Those
-/// count that are `heard` of, which ends sooner than their sessions.
+/// count that are `heard` of, which ends sooner than their sessions. Nobody begins to vote who is `behind` the newest registration: it
+/// may have gone a moment ago, and nothing would be decided without it.
 fn change_of_members(
     members: &Members,
     image: &ClusterImage,
     sent_away: &BTreeSet<BrokerId>,
     heard: &BTreeSet<BrokerId>,
+    behind: &BTreeSet<BrokerId>,
 ) -> Option<Change> {
     let is_member = |id: &BrokerId| members.voters.contains(id) || members.learners.contains(id);
     if let Some(missing) = image.brokers().map(|broker| broker.id).find(|id| !is_member(id)) {
@@ -487,9 +493,11 @@ fn change_of_members(
     let goes = |id: &BrokerId| sent_away.contains(id) && image.broker(*id).is_none();
     let staying_count = members.voters.iter().filter(|id| !goes(id)).count();
     let serves = |id: &BrokerId| image.broker(*id).is_some_and(Broker::is_active);
-    let mut heirs = members.learners.iter().copied().filter(serves);
-    if (Voting { voters_count: staying_count, followers_count: heirs.clone().count() }).lacks_voter() {
-        return heirs.next().map(Change::AddVoter);
+    let heirs = members.learners.iter().copied().filter(serves);
+    let lacks_voter = |followers_count| Voting { voters_count: staying_count, followers_count }.lacks_voter();
+    if lacks_voter(heirs.clone().count()) {
+        let mut heirs = heirs.filter(|id| !behind.contains(id));
+        return lacks_voter(heirs.clone().count()).then(|| heirs.next()).flatten().map(Change::AddVoter);
     }
     let votes = |id: &BrokerId| heard.contains(id) && (serves(id) || goes(id));
     let others_elect =
@@ -547,12 +555,22 @@ mod tests {
         for (voters, learners, registered, leaving, expected) in rows {
             let members = Members { voters: ids(voters), learners: ids(learners) };
             let image = image_of(registered);
-            let change = change_of_members(&members, &image, &ids(leaving), &ids(&[1, 2, 4])).map(|change| match change {
+            let change = change_of_members(&members, &image, &ids(leaving), &ids(&[1, 2, 4]), &ids(&[])).map(|change| match change {
                 Change::AddLearner(id) => ("follows", id.get()),
                 Change::AddVoter(id) => ("votes", id.get()),
                 Change::Remove(id) => ("goes", id.get()),
             });
             assert_eq!(change, expected, "{voters:?} {learners:?} {registered:?} {leaving:?}");
         }
+    }
+
+    #[test]
+    fn nobody_begins_to_vote_who_may_have_gone() {
+        let change = |learners: &[i32]| {
+            let members = Members { voters: ids(&[1]), learners: ids(learners) };
+            change_of_members(&members, &image_of(&[&[1], learners].concat()), &ids(&[]), &ids(&[1]), &ids(&[2]))
+        };
+        assert!(change(&[2, 3]).is_none());
+        assert!(matches!(change(&[2, 3, 4]), Some(Change::AddVoter(id)) if id.get() == 3));
     }
 }

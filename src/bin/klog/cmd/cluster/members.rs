@@ -104,6 +104,10 @@ async fn take_out(home: &Home, id: BrokerId, talk: Talk) -> anyhow::Result<Vec<M
         if interruptible_by(&mut ends, talk, "taking back what still moves", cluster.call_off(id, &begun)).await.is_err() {
             talk.warn(format!("partitions may still be moving off node {id}: klog topic replicas shows them"));
         }
+        if begun.is_leaving && cluster.state().node(id).is_ok() {
+            let ways = format!("klog cluster decommission {id} finishes that, klog cluster restart {id} takes it back in");
+            talk.warn(format!("the others may have let node {id} go already: {ways}"));
+        }
         return Err(error);
     }
     Ok(begun.moves)
