@@ -125,6 +125,14 @@ impl Watched {
         self.said.lock().unwrap().push((R::KEY, usize::MAX, Box::new(answer)));
     }
 
+    /// The node is one that others have replaced unbeknown to it: `say` answers, until a request of that kind finds it out.
+    pub fn answers_until<R: Request>(&self, api: ApiKey, say: impl Fn(R) -> R::Response + Send + 'static) {
+        let is_found_out = Arc::<AtomicBool>::default();
+        let told = Arc::clone(&is_found_out);
+        self.answers_some(move |request| (!told.load(Ordering::SeqCst)).then(|| say(request)));
+        self.before(api, move |_, _| is_found_out.store(true, Ordering::SeqCst));
+    }
+
     /// While the way is cut, each request ends its connection.
     pub fn set_cut(&self, is_cut: bool) {
         self.is_cut.store(is_cut, Ordering::Relaxed);

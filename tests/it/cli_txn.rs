@@ -2,13 +2,11 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, RequestGroup};
 use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use klog::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
 use klog::wire::codec::Records;
@@ -27,7 +25,7 @@ use crate::terminal::Terminal;
 const BROKEN: &[u8] = b"{\"value\":\"x\"}\n{\"value\":\"y\"}\nno json\n";
 
 /// A writer whose transaction is open until its input ends.
-fn writer(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
+pub fn writer(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_klog"))
         .args(["-b", node.address(), "produce", topic, "--txn", id])
         .stdin(Stdio::piped())
@@ -42,7 +40,7 @@ fn writer(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
 }
 
 /// Exit code and stderr.
-fn ended(mut child: Child) -> (Option<i32>, String) {
+pub fn ended(mut child: Child) -> (Option<i32>, String) {
     let status = until("the writer ended", LONG, || child.try_wait().unwrap());
     let mut stderr = String::new();
     child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
@@ -366,26 +364,6 @@ fn one_id_does_not_copy_to_two_targets_by_turns() {
     fails(&klog(&node, &["topic", "copy", "a", "c", "--txn", "id"], b""), 0, &["has copied a to b so far"]);
     fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b""), 1, &["copies a to c", "an id of its own"]);
     until_committed(&node, "b", "1\n");
-}
-
-/// One that stood still answers by what it knew then. It is found out by the first write.
-#[test]
-fn a_copy_does_not_go_by_the_positions_of_a_former_coordinator() {
-    let watched = Watched::start();
-    let (node, copy) = (&watched.node, ["topic", "copy", "a", "b", "--txn", "id"]);
-    let copies = |line: &[u8]| [ok(node, &["produce", "a"], line), ok(node, &copy, b"")];
-    copies(b"1\n");
-    until_committed(node, "b", "1\n");
-    let groups = vec![RequestGroup { group_id: "id".to_owned(), topics: None, ..RequestGroup::default() }];
-    let request = OffsetFetchRequest { groups, require_stable: true, ..OffsetFetchRequest::default() };
-    let old = Raw::connect(node.address()).unwrap().call(9, &request);
-    copies(b"2\n");
-    let is_found_out = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&is_found_out);
-    watched.answers_some(move |_: OffsetFetchRequest| (!told.load(Ordering::SeqCst)).then(|| old.clone()));
-    watched.before(ApiKey::TxnOffsetCommit, move |_, _| is_found_out.store(true, Ordering::SeqCst));
-    copies(b"3\n");
-    until_committed(node, "b", "1\n2\n3\n");
 }
 
 #[test]

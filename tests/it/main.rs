@@ -11,6 +11,7 @@ mod cli_absent;
 mod cli_consume;
 mod cli_far;
 mod cli_follow;
+mod cli_former;
 mod cli_group;
 mod cli_log;
 mod cli_lost;

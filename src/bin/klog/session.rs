@@ -24,6 +24,8 @@ use crate::profiles::{self, Picked, Profile, Profiles};
 
 /// How long a verb that reads up to an end waits for a partition that nobody leads. Apache Kafka takes 13 s to elect after a crash.
 pub const LEADERLESS_MAX: Duration = Duration::from_secs(20);
+/// How long a broker that has a controller is looked for, where one without will do.
+const CURRENT_MAX: Duration = Duration::from_secs(3);
 
 /// The threads on which the client of a verb works that moves much data.
 const WORKERS_COUNT: usize = 2;
@@ -57,6 +59,12 @@ impl Session {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Goes on with a broker that is in touch with the controller, if one is soon: for a verb that works without a controller, and draws
+    /// conclusions from positions, ends or transactions. A former leader tells old ones.
+    pub fn prefer_current(&self) {
+        let _ = self.wait(async { tokio::time::timeout(CURRENT_MAX, self.client.admin().catch_up()).await });
     }
 
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.

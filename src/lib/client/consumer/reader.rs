@@ -24,6 +24,8 @@ use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
 
+/// How long a partition waits for other metadata when its leader is older than its position.
+const DOUBT_REST: Duration = Duration::from_secs(1);
 /// How long a partition waits for a topic that the cluster says it does not have.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 
@@ -443,7 +445,14 @@ impl Reader {
             ErrorCode::None => return self.on_records(&tp, asked, answer),
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
-                self.board.state().partitions.entry(tp).and_modify(|reading| reading.last_epoch = None);
+                // Or this leader is a former one and does not know it: other brokers have their say first.
+                let is_in_doubt = asked.ask.leader_epoch < asked.ask.last_epoch;
+                if is_in_doubt {
+                    self.client.ask_others();
+                    self.refresh_wanted = true;
+                }
+                let not_before = is_in_doubt.then(|| Instant::now() + DOUBT_REST);
+                self.board.state().partitions.entry(tp).and_modify(|reading| (reading.last_epoch, reading.not_before) = (None, not_before));
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, asked),
             // To a producer it says that a batch was damaged on its way. Here it is the log, which stays as it is.

@@ -35,6 +35,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let group = text(matches, "group").unwrap_or_default();
     let target = target(text(matches, "to").unwrap_or_default(), now_ms())?;
     let session = Session::open(matches, talk)?;
+    session.prefer_current();
     let committed = super::positions(&session, group)?;
     refuse_active(&session, group)?;
     let scope = scope(&session, &texts(matches, "topic"), &committed, &target)?;

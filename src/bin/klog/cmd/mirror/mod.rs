@@ -62,6 +62,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let failure = Failure::usage("without acks the target does not say where records are, nor whether it has them");
         return Err(failure.hint("leave -X acks=0 out").into());
     }
+    [&from, &to].into_iter().for_each(Session::prefer_current);
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
     if source.id.is_some() && source.id == target.id {
         return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one").into());

@@ -86,7 +86,8 @@ fn ended_meanwhile(which: &str) -> Failure {
 }
 
 fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let session = Session::open(matches, talk)?;
+    // To a former coordinator a healthy transaction hangs.
+    let session = Session::open_current(matches, talk)?;
     let admin = session.client.admin();
     let mut producers = Vec::new();
     for (_, found) in session.wait(admin.describe_producers(std::slice::from_ref(tp)))? {

@@ -43,6 +43,7 @@ pub fn producers(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let silent_for = duration(matches, "longer-than")?.unwrap_or(TRANSACTION_MAX);
     let session = Session::open(matches, talk)?;
+    session.prefer_current();
     // A transaction of positions can hang too.
     let (tps, missing) = chosen(&session, matches, true)?;
     const HEADERS: &[&str] = &["topic", "partition", "producer", "epoch", "sequence", "last written", "open from"];

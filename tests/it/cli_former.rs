@@ -1,0 +1,100 @@
+//! Verbs that meet a former leader or coordinator, which a node plays: it stood still, is cut off, and answers by what it knew.
+
+use klog::wire::api::ApiKey;
+use klog::wire::api::k01_fetch::{self as k01, FetchRequest, FetchResponse};
+use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest};
+use klog::wire::api::k08_offset_commit::{self as k08, OffsetCommitRequest};
+use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, RequestGroup};
+use klog::wire::api::k66_list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use klog::wire::error::ErrorCode;
+
+use crate::between::Watched;
+use crate::cli_records::{check, klog, lines, ok};
+use crate::cli_txn::{ended, writer};
+use crate::raw::Raw;
+use crate::support::Node;
+
+fn positions(node: &Node, group: &str) -> OffsetFetchResponse {
+    let groups = vec![RequestGroup { group_id: group.to_owned(), topics: None, ..RequestGroup::default() }];
+    Raw::connect(node.address()).unwrap().call(9, &OffsetFetchRequest { groups, ..OffsetFetchRequest::default() })
+}
+
+#[test]
+fn a_copy_in_transactions_copies_nothing_again() {
+    let watched = Watched::start();
+    let node = &watched.node;
+    let copies = |line: &[u8]| [ok(node, &["produce", "a"], line), ok(node, &["topic", "copy", "a", "b", "--txn", "id"], b"")];
+    copies(b"1\n");
+    let old = positions(node, "id");
+    copies(b"2\n");
+    watched.answers_until(ApiKey::TxnOffsetCommit, move |_: OffsetFetchRequest| old.clone());
+    copies(b"3\n");
+    check(node, &["consume", "b", "-e"], &lines(1..=3));
+}
+
+#[test]
+fn a_group_is_moved_from_where_it_is() {
+    let watched = Watched::start();
+    let node = &watched.node;
+    ok(node, &["produce", "t"], lines(1..=9).as_bytes());
+    let resets = |to| ok(node, &["group", "reset", "g", "-t", "t", "--to", to, "-y"], b"");
+    resets("2");
+    let old = positions(node, "g");
+    resets("8");
+    watched.answers_until(ApiKey::DescribeQuorum, move |_: OffsetFetchRequest| old.clone());
+    resets("-1");
+    check(node, &["group", "export", "g"], "t,0,7\n");
+}
+
+#[test]
+fn a_target_is_not_mirrored_again_for_an_old_end() {
+    let (from, to) = (Node::start(), Watched::start());
+    let mirrors = || ok(&from, &["mirror", from.address(), &to.address], b"");
+    ok(&from, &["produce", "t"], b"1\n");
+    mirrors();
+    let partitions = vec![k02::RequestPartition { timestamp: -1, ..Default::default() }];
+    let topics = vec![k02::RequestTopic { name: "t".to_owned(), partitions }];
+    let old = Raw::connect(to.node.address()).unwrap().call(7, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() });
+    ok(&from, &["produce", "t"], b"2\n");
+    mirrors();
+    to.answers_until(ApiKey::DescribeQuorum, move |_: ListOffsetsRequest| old.clone());
+    mirrors();
+    assert_eq!(ok(&to.node, &["consume", "t", "-e", "-c", "3"], b""), b"1\n2\n");
+}
+
+#[test]
+fn a_healthy_transaction_is_not_torn() {
+    let verbs: [(&[&str], _); 2] = [
+        (&["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], "does not hang"),
+        (&["txn", "hanging", "-t", "t", "--longer-than", "0s"], "no transaction hangs"),
+    ];
+    for (verb, said) in verbs {
+        let watched = Watched::start();
+        ok(&watched.node, &["topic", "create", "t"], b"");
+        let (child, stdin) = writer(&watched.node, "t", "id");
+        watched.answers_until(ApiKey::DescribeQuorum, |_: ListTransactionsRequest| ListTransactionsResponse::default());
+        let output = klog(&watched.node, verb, b"");
+        drop(stdin);
+        assert_eq!(ended(child).0, Some(0));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
+    }
+}
+
+#[test]
+fn a_member_does_not_go_back_for_a_leader_that_is_older_than_its_position() {
+    let watched = Watched::start();
+    let node = &watched.node;
+    ok(node, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
+    let partitions = vec![k08::RequestPartition { committed_offset: 2, committed_leader_epoch: 5, ..Default::default() }];
+    let topics = vec![k08::RequestTopic { name: "t".to_owned(), partitions, ..Default::default() }];
+    Raw::connect(node.address()).unwrap().call(8, &OffsetCommitRequest { group_id: "g".to_owned(), topics, ..Default::default() });
+    // Metadata from before the first fetch are its own.
+    watched.before(ApiKey::Fetch, |_, _| ());
+    watched.answers_until(ApiKey::Metadata, |request: FetchRequest| {
+        let partitions = vec![k01::ResponsePartition { error_code: ErrorCode::OffsetOutOfRange.code(), ..Default::default() }];
+        let topic_id = request.topics.first().map(|topic| topic.topic_id).unwrap_or_default();
+        FetchResponse { responses: vec![k01::ResponseTopic { topic_id, partitions, ..Default::default() }], ..Default::default() }
+    });
+    check(node, &["consume", "t", "-g", "g", "-c", "1"], "3\n");
+}
