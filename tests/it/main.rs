@@ -19,6 +19,7 @@ mod cli_member;
 mod cli_mirror;
 mod cli_old;
 mod cli_pages;
+mod cli_partial;
 mod cli_produce;
 mod cli_records;
 mod cli_scripts;

@@ -137,7 +137,13 @@ impl Client {
             };
             let failure = match asked.await {
                 Ok((response, was_unsure)) => match ErrorCode::from(code(&response)) {
-                    code if retried(code) => ClientError::broker(of.to_string(), code, None),
+                    code if retried(code) => {
+                        // It has not looked at the request. The coordinator of a transaction says so after its write, too.
+                        if code == ErrorCode::CoordinatorLoadInProgress && matches!(of, Coordinated::Group(_)) {
+                            unsure.store(was_unsure, Ordering::Relaxed);
+                        }
+                        ClientError::broker(of.to_string(), code, None)
+                    }
                     _ => {
                         unsure.store(was_unsure, Ordering::Relaxed);
                         return Ok(response);

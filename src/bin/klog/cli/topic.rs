@@ -59,7 +59,8 @@ const LIST: Verb = Verb {
 const DESCRIBE: Verb = Verb {
     name: "describe",
     about: "Show partitions, replicas, offsets and settings",
-    more: "Settings that have Kafka's default are shown with -v only.",
+    more: "Settings that have Kafka's default are shown with -v only. --health fails where the cluster has no controller: then its \
+           brokers do not know who is gone.",
     examples: &[("klog topic describe --health under-replicated", "partitions of any topic with replicas that lag behind")],
     flags: &[
         TOPICS,

@@ -4,7 +4,8 @@ use super::{Admin, ClientError, Each, is_moved};
 use crate::access::{Acl, AclOperation, PatternFilter, PatternType, Permission, ResourceKind, Rule};
 use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
 use crate::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
-use crate::wire::api::k31_delete_acls::{DeleteAclsRequest, RequestFilter};
+use crate::wire::api::k31_delete_acls::{DeleteAclsRequest, RequestFilter, ResponseFilterResult};
+use crate::wire::error::ErrorCode;
 
 /// Kafka's number of whatever it may be.
 const ANY: i8 = 1;
@@ -45,10 +46,7 @@ impl Admin {
         };
         let request = CreateAclsRequest { creations: acls.iter().map(creation).collect() };
         let response = self.to_controller(&request, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
-        let each = acls.iter().cloned().zip(response.results);
-        Ok(each
-            .map(|(acl, result)| (acl, ClientError::check(|| "access rule".to_owned(), result.error_code, result.error_message)))
-            .collect())
+        Ok(outcomes(acls, response.results.into_iter().map(|result| (result.error_code, result.error_message))))
     }
 
     /// Removes access rules.
@@ -64,11 +62,21 @@ impl Admin {
         };
         let request = DeleteAclsRequest { filters: acls.iter().map(filter).collect() };
         let response = self.to_controller(&request, |r| r.filter_results.iter().any(|result| is_moved(result.error_code))).await?;
-        let each = acls.iter().cloned().zip(response.filter_results);
-        Ok(each
-            .map(|(acl, result)| (acl, ClientError::check(|| "access rule".to_owned(), result.error_code, result.error_message)))
-            .collect())
+        let outcome = |result: ResponseFilterResult| {
+            let failed = result.matching_acls.into_iter().find(|acl| acl.error_code != 0);
+            failed.map_or((result.error_code, result.error_message), |acl| (acl.error_code, acl.error_message))
+        };
+        Ok(outcomes(acls, response.filter_results.into_iter().map(outcome)))
     }
+}
+
+/// What became of each rule, by the codes and messages that stand in their order. One that the answer leaves out has failed.
+fn outcomes(acls: &[Acl], mut said: impl Iterator<Item = (i16, Option<String>)>) -> Each<Acl, ()> {
+    let outcome = |acl: &Acl| {
+        let (code, message) = said.next().unwrap_or((ErrorCode::UnknownServerError.code(), None));
+        (acl.clone(), ClientError::check(|| "access rule".to_owned(), code, message))
+    };
+    acls.iter().map(outcome).collect()
 }
 
 /// The rules about one thing; those that this client does not know are left out.

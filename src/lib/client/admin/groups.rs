@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Each, Unheard, by_topic, gone_anyway};
+use super::{Admin, ClientError, Coordinators, Each, Unheard, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
 use crate::client::internal::GROUPS_TOPIC;
@@ -31,6 +31,8 @@ use crate::wire::error::ErrorCode;
 const KEPT_FOR_MAX: i16 = 4;
 /// Its newest version that names topics.
 const NAMES_MAX: i16 = 9;
+/// How often groups are listed while their coordinators change.
+const LISTINGS_MAX: u32 = 5;
 
 /// Which of all topics that ever had its name a partition belongs to.
 pub(crate) type TopicIds = BTreeMap<TopicPartition, TopicId>;
@@ -289,10 +291,25 @@ async fn groups_of(client: Client, broker: BrokerId, patience: Duration) -> Resu
 impl Admin {
     /// All groups, in order of name, of every coordinator that is there and answers; the others are named with their reasons.
     pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, Unheard), ClientError> {
-        let coordinators = self.coordinators(GROUPS_TOPIC).await?;
+        let mut coordinators = self.coordinators(GROUPS_TOPIC).await?;
+        for _ in 0..LISTINGS_MAX {
+            let (groups, failed) = self.groups_at(&coordinators).await;
+            if !failed.is_empty() {
+                return Ok((groups, failed));
+            }
+            // What has moved to a broker that was asked before is in no answer.
+            let before = std::mem::replace(&mut coordinators, self.coordinators(GROUPS_TOPIC).await?);
+            if coordinators.is_led_as(&before) {
+                return Ok((groups, failed));
+            }
+        }
+        Err(ClientError::broker("the coordinators of groups keep changing", ErrorCode::NotCoordinator, None))
+    }
+
+    async fn groups_at(&self, coordinators: &Coordinators) -> (Vec<GroupListing>, Unheard) {
         let (mut groups, mut failed) = (Vec::new(), coordinators.absent());
         let mut asked = JoinSet::new();
-        for broker in coordinators.brokers {
+        for &broker in &coordinators.brokers {
             let (client, patience) = (self.client.clone(), self.patience);
             asked.spawn(async move { (broker, groups_of(client, broker, patience).await) });
         }
@@ -314,7 +331,7 @@ impl Admin {
         }
         groups.sort();
         groups.dedup();
-        Ok((groups, failed))
+        (groups, failed)
     }
 
     /// Groups and their members. A group that does not exist has the state `Dead`.
@@ -429,7 +446,9 @@ impl Admin {
     pub async fn delete_groups(&self, groups: &[String]) -> Result<Each<String, ()>, ClientError> {
         let delete = async |group: &String| {
             let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-            let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| r.results.first().map_or(0, |g| g.error_code);
+            let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| {
+                r.results.first().map_or(ErrorCode::UnknownServerError.code(), |g| g.error_code)
+            };
             let (of, unsure) = (Coordinated::Group(group.clone()), AtomicBool::new(false));
             let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
             let done = done.and_then(|response| ClientError::check(|| subject(group), code(&response), None));

@@ -21,7 +21,7 @@ use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Topics, try_together};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
-use crate::cmd::place;
+use crate::cmd::{place, topic};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::patterns;
 use crate::output::{self, Talk, Unit};
@@ -66,7 +66,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let session = Session::open_parallel(target)?;
     let wanted = wanted(&options)?;
-    let topics = topics(&session, &options, &wanted)?;
+    let topics = topics(&session, &options, &wanted, talk)?;
     let mut plan = match options.tail {
         Some(_) => Plan::default(),
         None => Plan::new(&session, &options, &topics)?,
@@ -127,7 +127,7 @@ fn wanted(options: &Options) -> anyhow::Result<Wanted> {
 }
 
 /// The topics to read; with patterns, those that there are now.
-fn topics(session: &Session, options: &Options, wanted: &Wanted) -> anyhow::Result<Vec<TopicName>> {
+fn topics(session: &Session, options: &Options, wanted: &Wanted, talk: Talk) -> anyhow::Result<Vec<TopicName>> {
     if let Wanted::Named(names) = wanted {
         session.wait(try_together(names.iter().map(|name| session.client.topic_now(name, false))))?;
         return Ok(names.clone());
@@ -138,6 +138,8 @@ fn topics(session: &Session, options: &Options, wanted: &Wanted) -> anyhow::Resu
         let failure = Failure::failed("unknown_topic", format!("no topic matches '{}'", options.topics.join("', '")));
         return Err(failure.hint("klog topic list shows what there is").into());
     }
+    let named: Vec<&str> = options.topics.iter().map(String::as_str).collect();
+    topic::tell_unfound(&cluster, &patterns(&named)?, !options.exit, talk)?;
     Ok(found)
 }
 

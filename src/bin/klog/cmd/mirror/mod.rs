@@ -24,6 +24,7 @@ use serde_json::json;
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
 use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, target_lost};
+use super::topic;
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, patterns, text, texts};
 use crate::output::{self, Talk, Unit};
@@ -68,6 +69,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one").into());
     }
     let topics = chosen(matches, &source)?;
+    // Topics that are named may be deleted and come again; otherwise new ones may come, too.
+    let open = texts(matches, "topic").is_empty() || matches.get_flag("regex");
+    if open {
+        topic::tell_unfound(&source, &patterns(&texts(matches, "topic"))?, matches.get_flag("follow"), talk)?;
+    }
     // Positions say how far one target is: another one has records of its own, or none.
     let name = || target.id.as_ref().map_or_else(|| GROUP.to_owned(), |id| format!("{GROUP}-{id}"));
     let mirror = Mirror {
@@ -90,8 +96,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return mirror.show(&topics, &target);
     }
     let topics = mirror.make_all(topics, &target)?;
-    // Topics that are named may be deleted and come again; otherwise new ones may come, too.
-    let open = texts(matches, "topic").is_empty() || matches.get_flag("regex");
     let named = |source: &Cluster| topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect();
     let later: Later<'_> = &|source| if open { chosen(matches, source).unwrap_or_default() } else { named(source) };
     mirror.run(&topics, mirror.follows.then_some(later))

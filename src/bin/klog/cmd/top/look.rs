@@ -67,6 +67,7 @@ impl Looker {
         }
         let admin = self.client.admin();
         let found = together(self.groups.clone().into_iter().map(|group| describe(&admin, group))).await;
+        look.problems.extend(found.iter().find_map(|(_, said)| said.problem.as_ref()).map(|error| format!("lag: {error}")));
         match lags(&self.client, found).await {
             Ok(groups) => look.groups = groups,
             Err(error) => look.problems.push(format!("lag: {error}")),
@@ -109,6 +110,7 @@ async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
         problems.push(format!("offsets: {error}"));
         Ends::default()
     });
+    problems.extend(ends.failed.first().map(|(_, error)| format!("offsets: {error}")));
     let sizes = sizes.unwrap_or_else(|error| {
         problems.push(format!("sizes: {error}"));
         BTreeMap::new()
@@ -154,13 +156,16 @@ async fn sizes(admin: &Admin, topics: &[&TopicInfo]) -> Result<BTreeMap<TopicPar
 struct Said {
     info: Option<GroupInfo>,
     committed: BTreeMap<TopicPartition, CommittedOffset>,
+    /// Why its positions are not known.
+    problem: Option<ClientError>,
 }
 
 async fn describe(admin: &Admin, group: String) -> (String, Said) {
     let names = [group.clone()];
     let (info, committed) = tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
     let info = info.ok().and_then(|each| each.into_iter().next()).and_then(|(_, info)| info.ok());
-    (group, Said { info, committed: committed.unwrap_or_default() })
+    let (committed, problem) = committed.map_or_else(|error| (BTreeMap::new(), Some(error)), |committed| (committed, None));
+    (group, Said { info, committed, problem })
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {

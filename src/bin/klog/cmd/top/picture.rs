@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klog::client::TopicInfo;
+use klog::client::{PartitionInfo, TopicInfo};
 use klog::cluster::{NodeStatus, Role, Status};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
@@ -264,7 +264,9 @@ impl TopicRow {
                 let earlier = before?.extents.get(at)?;
                 Some((of(extent)? - of(earlier)?).max(0) as f64 / seconds?)
             });
-            sum(pairs)
+            // Nothing comes to a partition without a leader. Everything may come to one whose leader did not answer.
+            let is_told = |(extent, partition): (&Extent, &PartitionInfo)| of(extent).is_some() || partition.leader.is_none();
+            sum(pairs).filter(|_| now.extents.iter().zip(&now.info.partitions).all(is_told))
         };
         let whole = |of: fn(&Extent) -> Option<i64>| now.extents.iter().map(of).try_fold(0, |sum, part| Some(sum + part?));
         let partitions = &now.info.partitions;
@@ -425,6 +427,17 @@ pub mod tests {
         let (before, mut now) = (look(0, Vec::new(), &[("g", 0, 10)]), look(1, Vec::new(), &[("g", 0, 15)]));
         now.groups.get_mut("g").unwrap().committed.insert(tp(1), Offset::new(50_000).unwrap());
         assert_eq!(GroupRow::of("g", before.groups.get("g"), &now.groups["g"], Some(1.0)).read_per_second, Some(5.0));
+    }
+
+    #[test]
+    fn the_rate_of_some_partitions_is_not_that_of_their_topic() {
+        let (_, mut now) = topic("a", 10, 0, &[1]);
+        now.info.partitions.push(now.info.partitions[0].clone());
+        now.extents.push(Extent::default());
+        let rate = |now: &TopicLook| TopicRow::of(Some(now), now, Some(1.0)).records_per_second;
+        assert_eq!(rate(&now), None);
+        now.info.partitions[1].leader = None;
+        assert_eq!(rate(&now), Some(0.0));
     }
 
     #[test]

@@ -19,8 +19,9 @@ type ByTopic<T> = BTreeMap<String, T>;
 
 /// Shows topics. A partition without a leader has no offsets and spoils nothing else.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let session = Session::open(matches, talk)?;
     let health = text(matches, "health");
+    // Without a controller nobody notes that a broker has died, and all looks well.
+    let session = if health.is_some() { Session::open_current(matches, talk)? } else { Session::open(matches, talk)? };
     // What brokers keep for themselves may be sick, too, and whoever gives a pattern means all that it fits.
     let internal = health.is_some() || !texts(matches, "topic").is_empty();
     let (topics, missing) = find(&session, matches, internal)?;

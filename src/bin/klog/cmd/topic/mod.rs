@@ -16,12 +16,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ClientError, ErrorCode, TopicInfo, Topics, Unheard};
+use klog::client::{ClientError, Cluster, ErrorCode, TopicInfo, Topics, Unheard};
 use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
 use crate::exit::Failure;
 use crate::flags::{names, patterns};
+use crate::output::Talk;
 use crate::session::Session;
 
 /// How long a broker may take to say what is only shown: without it there is a `-`.
@@ -87,7 +88,7 @@ pub fn find(session: &Session, matches: &ArgMatches, internal: bool) -> anyhow::
     Ok((found, missing))
 }
 
-fn unknown(cluster: &klog::client::Cluster, name: &TopicName) -> Failure {
+fn unknown(cluster: &Cluster, name: &TopicName) -> Failure {
     let error = match cluster.failed.get(name.as_str()) {
         Some(ErrorCode::UnknownTopicOrPartition) | None => ClientError::UnknownTopic { topic: name.clone() },
         Some(code) => ClientError::broker(format!("topic '{name}'"), *code, None),
@@ -102,13 +103,40 @@ fn find_by(session: &Session, patterns: &[(String, Regex)], internal: bool) -> a
         if patterns.is_empty() { internal || !topic.internal } else { asked && (internal || !topic.internal) }
     };
     let found: Vec<TopicInfo> = cluster.topics.values().filter(|topic| fits(topic)).cloned().collect();
-    let unused = patterns.iter().filter(|(_, pattern)| !found.iter().any(|topic| pattern.is_match(topic.name.as_str())));
-    let missing = unused.map(|(text, _)| Missing {
+    let missing = undescribed(&cluster, patterns).chain(unused(&cluster, patterns, internal)).collect();
+    Ok((found, missing))
+}
+
+/// For who reads what fits these patterns, or everything: warns of each that nothing fits. A topic that is there and cannot be described is an
+/// error, unless the reader `follows` and so comes to it later.
+pub fn tell_unfound(cluster: &Cluster, patterns: &[(String, Regex)], follows: bool, talk: Talk) -> Result<(), Failure> {
+    for missing in undescribed(cluster, patterns) {
+        if !follows {
+            return Err(missing.failure);
+        }
+        talk.warn(missing.failure.message);
+    }
+    unused(cluster, patterns, false).for_each(|missing| talk.warn(missing.failure.message));
+    Ok(())
+}
+
+/// Topics that fit, of which brokers give an error in place of their partitions. What is gone or hidden is not meant by a pattern.
+fn undescribed(cluster: &Cluster, patterns: &[(String, Regex)]) -> impl Iterator<Item = Missing> {
+    use ErrorCode::{TopicAuthorizationFailed, UnknownTopicId, UnknownTopicOrPartition};
+    let there =
+        cluster.failed.iter().filter(|(_, code)| !matches!(code, UnknownTopicOrPartition | UnknownTopicId | TopicAuthorizationFailed));
+    let fitting = there.filter(|(name, _)| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(name)));
+    fitting.filter_map(|(name, _)| Some(Missing { name: name.clone(), failure: unknown(cluster, &TopicName::new(name).ok()?) }))
+}
+
+/// The patterns that no topic fits.
+fn unused(cluster: &Cluster, patterns: &[(String, Regex)], internal: bool) -> impl Iterator<Item = Missing> {
+    let names = move || cluster.topics.values().filter(move |topic| internal || !topic.internal).map(|topic| topic.name.as_str());
+    let unused = patterns.iter().filter(move |(_, pattern)| !names().any(|name| pattern.is_match(name)));
+    unused.map(|(text, _)| Missing {
         name: text.clone(),
         failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'")).hint("klog topic list shows what there is"),
-    });
-    let missing = missing.collect();
-    Ok((found, missing))
+    })
 }
 
 #[cfg(test)]

@@ -281,7 +281,9 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
             let (cluster, _) = session.wait(admin.after_reassignments())?;
             let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
             let moves: Vec<Move> = replicas::moves_to(&cluster, now, *to)?.into_iter().filter(|each| each.from != each.to).collect();
-            replicas::start(session, &moves, report)?;
+            if replicas::start(session, &moves, report)?.len() < moves.len() {
+                return Err(Failure::failed("not_moved", format!("topic '{topic}': not all of its partitions move")).into());
+            }
             return Ok("moving");
         }
         Step::Set { topic, .. } | Step::Unset { topic, .. } => {

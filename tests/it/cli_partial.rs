@@ -1,0 +1,128 @@
+//! Verbs that are told a part, or are refused a part: they do not pass it off as the whole.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use klog::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
+use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
+use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
+use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
+use klog::wire::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
+use klog::wire::api::k42_delete_groups::{self as k42, DeleteGroupsRequest, DeleteGroupsResponse};
+use klog::wire::api::k45_alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
+use klog::wire::api::k55_describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use klog::wire::error::ErrorCode;
+
+use crate::between::Watched;
+use crate::cli_records::{check, klog, ok};
+use crate::raw::Raw;
+use crate::support::Node;
+
+/// That `klog` with these words ends with this code, and says that on stdout or stderr.
+#[track_caller]
+fn ends(node: &Node, words: &str, code: i32, says: &str) {
+    let output = klog(node, &words.split(' ').collect::<Vec<_>>(), b"");
+    let said = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes)).concat();
+    assert!(output.status.code() == Some(code) && said.contains(says), "{words}: {:?} {said}", output.status);
+}
+
+/// What the node says of all topics, with a change to one of them.
+fn metadata(node: &Node, name: &str, change: impl FnOnce(&mut k03::ResponseTopic)) -> MetadataResponse {
+    let mut all = Raw::connect(node.address()).unwrap().call(12, &MetadataRequest { topics: None, ..Default::default() });
+    change(all.topics.iter_mut().find(|topic| topic.name.as_deref() == Some(name)).unwrap());
+    all
+}
+
+fn with_a_group() -> Watched {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    ok(&watched.node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
+    watched
+}
+
+#[test]
+fn without_a_controller_not_all_is_well() {
+    let watched = Watched::start();
+    let none = DescribeQuorumResponse { error_code: ErrorCode::RequestTimedOut.code(), ..Default::default() };
+    watched.answers::<DescribeQuorumRequest>(none);
+    ends(&watched.node, "topic describe --health offline -X default.api.timeout.ms=1000 -X request.timeout.ms=1000", 1, "controller");
+}
+
+#[test]
+fn groups_that_move_while_they_are_listed_are_in_the_list() {
+    let watched = with_a_group();
+    let moved = metadata(&watched.node, "__consumer_offsets", |topic| topic.partitions[0].leader_epoch += 1);
+    let has_moved = Arc::<AtomicBool>::default();
+    let moves = Arc::clone(&has_moved);
+    watched.answers_some(move |_: ListGroupsRequest| (!moves.swap(true, Ordering::SeqCst)).then(ListGroupsResponse::default));
+    watched.answers_some(move |_: MetadataRequest| has_moved.load(Ordering::SeqCst).then(|| moved.clone()));
+    check(&watched.node, &["group", "list", "--names", "--no-headers"], "g\n");
+}
+
+#[test]
+fn no_topic_is_pruned_where_a_move_was_refused() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t", "old"], b"");
+    let wide = metadata(&watched.node, "t", |topic| topic.partitions[0].replica_nodes.push(7));
+    watched.answers::<MetadataRequest>(wide);
+    watched.answers::<AlterPartitionReassignmentsRequest>(AlterPartitionReassignmentsResponse::default());
+    let output = klog(&watched.node, &["topic", "apply", "-f", "-", "--prune", "-y"], b"topics:\n  t: { replicas: 1 }\n");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("topic 'old' stays"), "{output:?}");
+}
+
+#[test]
+fn a_topic_that_cannot_be_described_is_not_passed_over() {
+    let (watched, to) = (Watched::start(), Node::start());
+    ok(&watched.node, &["topic", "create", "a", "b"], b"");
+    let broken = metadata(&watched.node, "b", |topic| topic.error_code = ErrorCode::KafkaStorageError.code());
+    watched.answers_some(move |request: MetadataRequest| request.topics.is_none().then(|| broken.clone()));
+    for words in ["topic list", "consume -r .* -e", &format!("mirror {} {}", watched.address, to.address())] {
+        ends(&watched.node, words, 1, "topic 'b'");
+    }
+    ends(&watched.node, "consume -r a.* -e", 0, "");
+}
+
+#[test]
+fn one_pattern_of_several_that_nothing_fits_is_told() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "a"], b"");
+    for verb in ["consume -e", &format!("mirror {} {}", from.address(), to.address())] {
+        ends(&from, &format!("{verb} -r -t a.* -t typo.*"), 0, "no topic matches 'typo.*'");
+    }
+}
+
+#[test]
+fn top_says_what_it_was_not_told() {
+    let (watched, top) = (with_a_group(), "top --once --interval 100ms");
+    let refused = k09::ResponseGroup { group_id: "g".to_owned(), error_code: ErrorCode::UnknownServerError.code(), ..Default::default() };
+    watched.answers_next::<OffsetFetchRequest>(2, OffsetFetchResponse { groups: vec![refused], ..Default::default() });
+    ends(&watched.node, top, 1, "lag: ");
+    watched.answers::<ListOffsetsRequest>(ListOffsetsResponse::default());
+    ends(&watched.node, top, 1, "offsets: ");
+}
+
+#[test]
+fn a_group_is_deleted_only_where_that_is_said() {
+    let watched = with_a_group();
+    watched.answers_next::<DeleteGroupsRequest>(1, DeleteGroupsResponse::default());
+    ends(&watched.node, "group delete g -y", 1, "UNKNOWN_SERVER_ERROR");
+    let results = vec![k42::ResponseResult { group_id: "typo".to_owned(), error_code: ErrorCode::CoordinatorLoadInProgress.code() }];
+    watched.answers_next::<DeleteGroupsRequest>(1, DeleteGroupsResponse { results, ..Default::default() });
+    ends(&watched.node, "group delete typo -y", 1, "typo");
+}
+
+#[test]
+fn a_rule_is_changed_only_where_that_is_said() {
+    let (watched, rule) = (Watched::start(), "read --user a -t t");
+    watched.answers_next::<CreateAclsRequest>(1, CreateAclsResponse::default());
+    ends(&watched.node, &format!("acl add {rule}"), 1, "UNKNOWN_SERVER_ERROR");
+    let acls = vec![k29::ResponseAcl { principal: "User:a".to_owned(), host: "*".to_owned(), operation: 3, permission_type: 3 }];
+    let resources = vec![k29::ResponseResource { resource_type: 2, resource_name: "t".to_owned(), pattern_type: 3, acls }];
+    watched.answers_some(move |_: DescribeAclsRequest| Some(DescribeAclsResponse { resources: resources.clone(), ..Default::default() }));
+    let matching_acls = vec![k31::ResponseMatchingAcl { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() }];
+    let filter_results = vec![k31::ResponseFilterResult { matching_acls, ..Default::default() }];
+    watched.answers::<DeleteAclsRequest>(DeleteAclsResponse { filter_results, ..Default::default() });
+    ends(&watched.node, &format!("acl remove {rule} -y"), 1, "UNKNOWN_SERVER_ERROR");
+}
