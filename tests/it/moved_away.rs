@@ -4,7 +4,10 @@ use std::ops::Range;
 
 use klog::broker::Node;
 use klog::replica::Outcome;
+use klog::wire::api::Request;
 use klog::wire::api::k00_produce as k00;
+use klog::wire::api::k08_offset_commit as k08;
+use klog::wire::api::k09_offset_fetch::OffsetFetchRequest;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
 use klog::wire::api::k15_describe_groups::DescribeGroupsRequest;
@@ -122,6 +125,44 @@ async fn who_waits_at_a_coordinator_that_is_cut_off_is_told() {
     block(&nodes, number, &nodes.running().into_iter().filter(|other| *other != number).collect::<Vec<_>>());
     is_sent_on(member);
     nodes.heal(number);
+    nodes.stop_all().await;
+}
+
+/// `None` where the node sends its clients away.
+fn answer_of<R: Request>(nodes: &Nodes, number: i32, version: i16, request: &R) -> Option<R::Response> {
+    let mut conn = Raw::connect(&nodes.server(number).address().to_string()).ok()?;
+    conn.send(version, request).ok()?;
+    Some(conn.read::<R>(version).ok()??.1)
+}
+
+/// Where nobody reaches anybody no other is elected, and what the coordinator has appended is committed in the end.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_that_was_cut_off_knows_what_its_log_says() {
+    let settings = ["offsets.topic.num.partitions=1", "broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"];
+    let mut nodes = Nodes::start(3, &settings).await;
+    create(&nodes, &[&[1, 2, 3]]).await;
+    let commits = |nodes: &Nodes, number, group: &str, committed_offset| {
+        let partitions = vec![k08::RequestPartition { committed_offset, ..Default::default() }];
+        let topics = vec![k08::RequestTopic { name: TOPIC.into(), partitions, ..Default::default() }];
+        let answer = answer_of(nodes, number, 8, &k08::OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() });
+        answer.is_some_and(|answer| answer.topics[0].partitions[0].error_code == 0)
+    };
+    // Whoever has stored a commit of another group has settled all before it.
+    let position = |nodes: &Nodes| {
+        until("a coordinator stores a commit", LONG, || {
+            let number = nodes.running().into_iter().find(|number| commits(nodes, *number, "other", 1))?;
+            let told = answer_of(nodes, number, 7, &OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() })?;
+            (told.error_code == 0).then(|| (number, told.topics.first().map(|topic| topic.partitions[0].committed_offset)))
+        })
+    };
+    coordinator(&mut connect(&nodes, 1), "g");
+    let (number, _) = position(&nodes);
+    [(1, [2, 3]), (2, [1, 3]), (3, [1, 2])].into_iter().for_each(|(number, others)| block(&nodes, number, &others));
+    assert!(!commits(&nodes, number, "g", 900));
+    nodes.running().into_iter().for_each(|number| nodes.heal(number));
+    let (number, known) = position(&nodes);
+    nodes.kill(number);
+    assert_eq!(position(&nodes).1, known);
     nodes.stop_all().await;
 }
 

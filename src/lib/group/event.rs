@@ -160,8 +160,9 @@ pub enum Event {
     ExpireOffsets,
     /// This append and all before it are committed.
     Committed(AppendId),
-    /// This append stands in the log and was not committed in time. [`Event::Committed`] follows, if it comes to that under this coordinator.
-    Late(AppendId),
+    /// This append stands in the log and is waited for no longer, for that reason. [`Event::Committed`] follows, if it comes to that under this
+    /// coordinator: also one that was cut off may lead on.
+    Late(AppendId, AppendFailure),
     /// This append did not happen.
     Refused(AppendId, AppendFailure),
 }

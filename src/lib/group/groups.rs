@@ -156,7 +156,7 @@ impl Groups {
                     self.settle(now, done, out);
                 }
             }
-            Event::Late(append) => self.late(now, append, out),
+            Event::Late(append, why) => self.late(now, append, why, out),
             Event::Refused(append, why) => {
                 if let Some(lost) = self.appends.take(append) {
                     self.unstage(&lost);
@@ -388,6 +388,7 @@ impl Groups {
                 Timer::Member(member) => group.member_timer_rang(&mut turn, &member),
                 Timer::Step(member) => group.step_timer_rang(&mut turn, &member),
                 Timer::Assign => group.assign_timer_rang(&mut turn),
+                Timer::Rewrite => group.rewrite_timer_rang(&mut turn),
             }
             self.drop_if_vacant(&id);
         }
@@ -405,10 +406,7 @@ impl Groups {
         match done.then {
             Then::Nothing => (),
             Then::Reply(ticket, reply) => out.push(Effect::Reply(ticket, reply)),
-            Then::End(ticket, end) => {
-                self.end_transaction(end, done.id);
-                out.push(Effect::Reply(ticket, Reply::EndTransaction(Ok(()))));
-            }
+            Then::End(end) => self.end_transaction(end, done.id),
             Then::Assign { group, generation, assignments } => {
                 if let Some((group, mut turn)) = self.split_at(now, &group, out) {
                     group.assigned(&mut turn, generation, &assignments);
@@ -472,16 +470,16 @@ impl Groups {
         }
     }
 
-    /// Who waits is told that it failed. Offsets and the ends of groups stay under way: nothing writes them again, and the next coordinator would
+    /// Who waits is told that it failed. Offsets and the ends of groups and transactions stay under way: nothing writes them again, and the next coordinator would
     /// find in the log what this one took for undone.
-    fn late(&mut self, now: Now, append: AppendId, out: &mut Vec<Effect>) {
+    fn late(&mut self, now: Now, append: AppendId, why: AppendFailure, out: &mut Vec<Effect>) {
         let Some(late) = self.appends.get_mut(append) else { return };
         let is_of_dead = |record: &Record| self.groups.get(record.group()).is_some_and(|group| group.phase == Phase::Dead);
         let stays =
             late.producer_id.is_none() && late.records.iter().all(|record| matches!(record, Record::Offset(..)) || is_of_dead(record));
         let lost = if stays { Some(late.take_waiting()) } else { self.appends.take(append) };
         if let Some(lost) = lost {
-            self.give_up(now, lost, AppendFailure::NotReplicated, out);
+            self.give_up(now, lost, why, out);
         }
     }
 
@@ -505,7 +503,7 @@ impl Groups {
             }
             group.not_written(record);
         }
-        if matches!(why, AppendFailure::NotReplicated | AppendFailure::Storage) {
+        if matches!(why, AppendFailure::NotLeader | AppendFailure::NotReplicated | AppendFailure::Storage) {
             for id in BTreeSet::from_iter(lost.records.iter().map(Record::group)) {
                 if let Some((group, mut turn)) = self.split_at(now, id, out) {
                     group.write_again_soon(&mut turn);
@@ -513,9 +511,8 @@ impl Groups {
             }
         }
         match lost.then {
-            Then::Nothing => (),
+            Then::Nothing | Then::End(_) => (),
             Then::Reply(ticket, reply) => out.push(Effect::Reply(ticket, reply.failed(error))),
-            Then::End(ticket, _) => out.push(Effect::Reply(ticket, Reply::EndTransaction(Err(error)))),
             Then::Assign { group, generation, assignments: _ } => {
                 if let Some((group, mut turn)) = self.split_at(now, &group, out) {
                     group.not_assigned(&mut turn, generation, error);

@@ -34,6 +34,9 @@ impl Join {
 impl Group {
     /// Someone wants to be, or to stay, a member.
     pub(super) fn join(&mut self, turn: &mut Turn<'_>, ticket: Ticket, join: Join) {
+        if self.phase == Phase::Dead {
+            return refuse(turn, ticket, join.member, GroupError::Dead);
+        }
         if self.consumers.is_some() {
             return self.join_consumers(turn, ticket, join);
         }
@@ -45,9 +48,6 @@ impl Group {
                 self.complete_join_if_all_here(turn);
             }
             return;
-        }
-        if self.phase == Phase::Dead {
-            return refuse(turn, ticket, join.member, GroupError::Dead);
         }
         if !self.can_run(&join) {
             return refuse(turn, ticket, join.member, GroupError::InconsistentProtocol);

@@ -209,7 +209,7 @@ impl Stage {
                 self.holds = false;
                 self.settle();
             }
-            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append))),
+            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append, AppendFailure::NotReplicated))),
             "refuse" => {
                 let why = match words.at(1) {
                     "leader" => AppendFailure::NotLeader,

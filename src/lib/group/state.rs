@@ -76,6 +76,7 @@ pub(super) struct Group {
     pub(super) consumers: Option<Box<Consumers>>,
     /// Keys whose last records were refused. They outlive a change of protocols.
     pub(super) unwritten: BTreeSet<Kept>,
+    pub(super) rewrite_timer: Option<Tick>,
     /// Whether the log may hold a record of it.
     pub(super) is_written: bool,
 }
@@ -102,6 +103,7 @@ impl Group {
             offsets: Offsets::default(),
             consumers: None,
             unwritten: BTreeSet::new(),
+            rewrite_timer: None,
             is_written: false,
         }
     }

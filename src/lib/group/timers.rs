@@ -16,8 +16,10 @@ pub(super) enum Timer {
     Member(MemberId),
     /// The member had that long to give partitions up, or to join again (`consumer/`).
     Step(MemberId),
-    /// The last assignment of the coordinator's own is old enough for another, or records are owed (`consumer/`).
+    /// The last assignment of the coordinator's own is old enough for another (`consumer/`).
     Assign,
+    /// Records that were refused are tried again.
+    Rewrite,
 }
 
 /// All deadlines. Each is also kept by whoever set it, in an `Option<Tick>`, so that it can be found here again.

@@ -58,7 +58,8 @@ impl Turn<'_> {
 
     /// Has the marker written that ends a transaction.
     pub(super) fn append_marker(&mut self, ticket: Ticket, end: EndTransaction) {
-        let id = self.appends.push(Vec::new(), Then::End(ticket, end), None);
+        let id = self.appends.push(Vec::new(), Then::End(end), None);
+        self.reply_after(Some(id), ticket, Reply::EndTransaction(Ok(())));
         self.out.push(Effect::AppendMarker(id));
     }
 
@@ -78,8 +79,8 @@ pub(super) enum Then {
     Nothing,
     /// This reply, or the same kind of reply with the failure in it.
     Reply(Ticket, Reply),
-    /// The transaction has ended, and this request for it is answered.
-    End(Ticket, EndTransaction),
+    /// The transaction has ended.
+    End(EndTransaction),
     /// The leader's assignment holds.
     Assign { group: GroupId, generation: Generation, assignments: BTreeMap<MemberId, Bytes> },
     /// These static members are back under new ids.
@@ -101,8 +102,8 @@ pub(super) struct UnderWay {
 impl UnderWay {
     /// Takes all that waits for it away, as an append without records.
     pub(super) fn take_waiting(&mut self) -> UnderWay {
-        let (then, after) = (std::mem::replace(&mut self.then, Then::Nothing), std::mem::take(&mut self.after));
-        UnderWay { records: Vec::new(), then, after, ..*self }
+        let then = if matches!(self.then, Then::End(_)) { Then::Nothing } else { std::mem::replace(&mut self.then, Then::Nothing) };
+        UnderWay { records: Vec::new(), then, after: std::mem::take(&mut self.after), ..*self }
     }
 }
 

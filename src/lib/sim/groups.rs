@@ -228,8 +228,8 @@ pub fn appended(run: &mut Run, call: u64, outcome: Outcome, tick: Tick, around: 
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
         // The next append that is committed settles it.
-        Outcome::TooFewInSync | Outcome::TimedOut => Event::Late(id),
-        Outcome::LeaderChanged => Event::Refused(id, AppendFailure::NotLeader),
+        Outcome::TooFewInSync | Outcome::TimedOut => Event::Late(id, AppendFailure::NotReplicated),
+        Outcome::LeaderChanged => Event::Late(id, AppendFailure::NotLeader),
     };
     step(run, event, tick, around);
 }

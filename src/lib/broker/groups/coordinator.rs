@@ -192,11 +192,10 @@ impl Coordinator<OfGroups> {
         let end = written.end();
         let event = match self.log.committed(&node, written).await {
             Ok(()) => Event::Committed(id),
-            Err(NotStored::NotReplicated) => {
-                self.drive(&node, Event::Late(id));
+            Err(why) => {
+                self.drive(&node, Event::Late(id, not_stored(why)));
                 if self.log.committed_at_last(end).await { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) }
             }
-            Err(why) => Event::Refused(id, not_stored(why)),
         };
         self.drive(&node, event);
     }

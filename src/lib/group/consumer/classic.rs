@@ -72,6 +72,7 @@ impl Group {
         turn.timers.disarm(&self.id, Timer::Sync, &mut self.sync_timer);
         if self.members.count() != 0 || !self.promised.is_empty() {
             turn.timers.forget(&self.id);
+            self.rewrite_timer = None;
         }
         // A group that only held offsets has no record of its own.
         if self.protocol_type.is_some() {
@@ -142,6 +143,7 @@ impl Group {
     pub(super) fn downgrade(&mut self, turn: &mut Turn<'_>, mut records: Vec<Record>) {
         let Some(consumers) = self.consumers.take() else { return };
         turn.timers.forget(&self.id);
+        self.rewrite_timer = None;
         self.become_blank(None);
         self.generation = consumers.epoch;
         self.protocol_type = Some(CONSUMER.into());

@@ -38,7 +38,7 @@ use assign::Wants;
 use member::{Consumer, Owners};
 use subscriptions::Subscriptions;
 
-/// After how long records are tried again that too few replicas took, or the disk did not.
+/// After how long records are tried again that the log has refused.
 const WRITTEN_AGAIN_MS: u64 = 1_000;
 
 /// What is written down under one key, or under the keys of one member.
@@ -364,9 +364,21 @@ impl Group {
 
     /// Sees that there is a next step: the last member may have left, and would be back with the next coordinator.
     pub(super) fn write_again_soon(&mut self, turn: &mut Turn<'_>) {
-        if let Some(consumers) = self.consumers.as_mut().filter(|consumers| consumers.assign_timer.is_none() && !self.unwritten.is_empty())
-        {
-            turn.timers.arm(&self.id, Timer::Assign, &mut consumers.assign_timer, turn.now.tick.plus_ms(WRITTEN_AGAIN_MS));
+        if self.is_written && self.rewrite_timer.is_none() && !self.unwritten.is_empty() {
+            turn.timers.arm(&self.id, Timer::Rewrite, &mut self.rewrite_timer, turn.now.tick.plus_ms(WRITTEN_AGAIN_MS));
+        }
+    }
+
+    /// Writes what no step has brought meanwhile.
+    pub(super) fn rewrite_timer_rang(&mut self, turn: &mut Turn<'_>) {
+        self.rewrite_timer = None;
+        match self.phase {
+            // What is written behind its tombstones would bring it back.
+            Phase::Dead => (),
+            _ if self.consumers.is_some() => self.write(turn, Vec::new(), None),
+            Phase::Empty if !self.unwritten.is_empty() => turn.append(self.records(&BTreeMap::new()), Then::Nothing),
+            // The members of a classic group rebalance, and that ends with a record.
+            Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => (),
         }
     }
 
