@@ -73,6 +73,16 @@ fn the_topic_of_a_start_that_was_interrupted_keeps_no_node() {
 }
 
 #[test]
+fn a_node_that_has_just_been_cut_off_takes_no_place_of_a_voter() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    ["add", "add", "isolate 4"].into_iter().for_each(|verb| drop(place.cluster(verb).good()));
+    place.ended("decommission 3 -y").good();
+    let quorum: Value = serde_json::from_str(&place.cluster("quorum --json").good().stdout).unwrap();
+    assert_eq!(quorum["voters"].as_array().unwrap().iter().map(|voter| &voter["id"]).collect::<Vec<_>>(), [1, 2, 5]);
+}
+
+#[test]
 fn voters_go_until_one_is_left() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();

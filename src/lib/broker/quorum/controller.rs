@@ -146,7 +146,15 @@ pub async fn run(node: Arc<Node>, queue: mpsc::Receiver<Ask>) {
         if role.i_lead {
             let leases = Leases::new(node.settings().broker_session_ms);
             let awaits_until = node.clock.tick().plus_ms(NEW_VOTERS_AWAITED_MS);
-            let term = Term { node: &node, role, leases, leaving: BTreeSet::new(), awaits_until, has_more_to_balance: false };
+            let term = Term {
+                node: &node,
+                role,
+                leases,
+                leaving: BTreeSet::new(),
+                awaits_until,
+                has_more_to_balance: false,
+                lacks_voter_since: None,
+            };
             if term.serve(&mut asks).await.is_none() {
                 return;
             }
@@ -182,6 +190,8 @@ struct Term<'a> {
     awaits_until: Tick,
     /// Whether as many leaders went back to their preferred replicas as may at once: the rest does not wait for the next check.
     has_more_to_balance: bool,
+    /// How far the log was committed when it was first seen that a node which follows is to vote.
+    lacks_voter_since: Option<u64>,
 }
 
 impl Term<'_> {
@@ -448,19 +458,21 @@ impl Term<'_> {
     }
 
     /// Begins the next change of the quorum's members, if there is to be one; gives the members as they were.
-    async fn keep_members(&self) -> Members {
+    async fn keep_members(&mut self) -> Members {
         let members = self.node.quorum.roles.members();
         let driver = &self.node.quorum.driver;
         let (me, image) = (self.node.id(), self.node.image());
         let (sent_away, mut heard, mut behind) = (self.sent_away(), BTreeSet::from([me]), BTreeSet::new());
-        let lacks_voter = Voting { voters_count: members.voters.len(), followers_count: members.learners.len() }.lacks_voter();
+        let lacks_voter = matches!(change_of_members(&members, &image, &sent_away, &heard, &behind), Some(Change::AddVoter(_)));
+        self.lacks_voter_since = self.lacks_voter_since.filter(|_| lacks_voter);
         if (lacks_voter || !members.voters.is_disjoint(&sent_away))
             && let Ok(status) = self.node.quorum.status().await
         {
             heard.extend(status.progress.iter().filter(|(_, progress)| progress.active).map(|(id, _)| *id));
-            // An epoch is the index of its registration, or more where the log has begun anew.
-            let newest = image.brokers().map(|broker| broker.epoch.get().unsigned_abs()).max().unwrap_or(0).min(status.commit_index);
-            behind.extend(status.progress.iter().filter(|(_, progress)| progress.matched < newest).map(|(id, _)| *id));
+            if lacks_voter {
+                let since = *self.lacks_voter_since.get_or_insert(status.commit_index);
+                behind.extend(status.progress.iter().filter(|(_, progress)| progress.matched < since).map(|(id, _)| *id));
+            }
         }
         match change_of_members(&members, &image, &sent_away, &heard, &behind) {
             None => (),
@@ -476,7 +488,7 @@ impl Term<'_> {
 /// Every registered node follows the quorum's log; one that was unregistered is no member any more. Where too few would be left to vote, or an
 /// even number, a node that follows votes from now on, see [`Voting`]. It does so before the one goes whose place it takes, which
 /// may be the only voter. A voter stays for as long as the others are no majority without it: nobody could take it in again. Those
-/// count that are `heard` of, which ends sooner than their sessions. Nobody begins to vote who is `behind` the newest registration: it
+/// count that are `heard` of, which ends sooner than their sessions. Nobody begins to vote who is `behind` the entry that calls for that: it
 /// may have gone a moment ago, and nothing would be decided without it.
 fn change_of_members(
     members: &Members,
