@@ -198,7 +198,7 @@ fn who_may_see_a_topic_and_not_read_it_is_told_once_and_so_is_the_operator() {
     let guarded = with_bob();
     guarded.ok("admin", &words("acl add describe --user bob --topic t"), "");
     guarded.ok("admin", &words("acl add read --user bob --group g"), "");
-    guarded.ok("bob", &words("topic list --names"), "");
+    guarded.ok("bob", &words("group reset g -t t --to 0 --dry-run"), "");
     // A member that stayed would keep the partition from those who may.
     for line in ["consume t -g g", "consume t -g g --protocol consumer", "consume t --tail 1 -e"] {
         let output = guarded.klog("bob", &words(line), "");

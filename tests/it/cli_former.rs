@@ -2,7 +2,7 @@
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::{self as k01, FetchRequest, FetchResponse};
-use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest};
+use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k08_offset_commit::{self as k08, OffsetCommitRequest};
 use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, RequestGroup};
 use klog::wire::api::k66_list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
@@ -12,11 +12,39 @@ use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::cli_txn::{ended, writer};
 use crate::raw::Raw;
-use crate::support::Node;
+use crate::support::{LONG, Node};
 
 fn positions(node: &Node, group: &str) -> OffsetFetchResponse {
     let groups = vec![RequestGroup { group_id: group.to_owned(), topics: None, ..RequestGroup::default() }];
     Raw::connect(node.address()).unwrap().call(9, &OffsetFetchRequest { groups, ..OffsetFetchRequest::default() })
+}
+
+fn end(node: &Node, topic: &str) -> ListOffsetsResponse {
+    let partitions = vec![k02::RequestPartition { timestamp: -1, ..Default::default() }];
+    let topics = vec![k02::RequestTopic { name: topic.to_owned(), partitions }];
+    Raw::connect(node.address()).unwrap().call(7, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() })
+}
+
+/// Without a controller the question for it is held back for long, and with it all that follows on that connection.
+#[test]
+fn nothing_waits_behind_the_question_for_the_controller() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"1\n");
+    let brought_more = watched.holds(ApiKey::DescribeQuorum);
+    ok(&watched.node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
+    assert_eq!(brought_more.recv_timeout(LONG), Ok(false));
+}
+
+#[test]
+fn a_copy_does_not_end_at_an_old_end() {
+    let watched = Watched::start();
+    let node = &watched.node;
+    ok(node, &["produce", "a"], b"1\n");
+    let old = end(node, "a");
+    ok(node, &["produce", "a"], b"2\n");
+    watched.answers_until(ApiKey::DescribeQuorum, move |_: ListOffsetsRequest| old.clone());
+    ok(node, &["topic", "copy", "a", "b"], b"");
+    check(node, &["consume", "b", "-e"], "1\n2\n");
 }
 
 #[test]
@@ -52,9 +80,7 @@ fn a_target_is_not_mirrored_again_for_an_old_end() {
     let mirrors = || ok(&from, &["mirror", from.address(), &to.address], b"");
     ok(&from, &["produce", "t"], b"1\n");
     mirrors();
-    let partitions = vec![k02::RequestPartition { timestamp: -1, ..Default::default() }];
-    let topics = vec![k02::RequestTopic { name: "t".to_owned(), partitions }];
-    let old = Raw::connect(to.node.address()).unwrap().call(7, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() });
+    let old = end(&to.node, "t");
     ok(&from, &["produce", "t"], b"2\n");
     mirrors();
     to.answers_until(ApiKey::DescribeQuorum, move |_: ListOffsetsRequest| old.clone());

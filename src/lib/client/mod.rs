@@ -325,7 +325,13 @@ impl Client {
     /// were asked before its broker come last from then on.
     pub(crate) async fn call_quickest<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         let targets = self.anybody();
-        let call = async |target: &Target| self.connection(target.clone(), Lane::General).await?.call(request).await;
+        let call = async |target: &Target| {
+            let connection = self.connection(target.clone(), Lane::General).await?;
+            let mut unanswered = Unanswered { client: self, place: Some((target.clone(), Lane::General)) };
+            let answered = connection.call(request).await;
+            unanswered.place = None;
+            answered
+        };
         let in_turn = async |(turn, target)| {
             tokio::time::sleep(ALONE_MAX * turn).await;
             (target, call(target).await)
@@ -480,6 +486,20 @@ impl Slot {
                 state.failed = Some((Instant::now(), error.again()));
                 Err(error)
             }
+        }
+    }
+}
+
+/// Lets a connection go if the request on it is given up: all that follows would wait for as long as the broker holds that one back.
+struct Unanswered<'c> {
+    client: &'c Client,
+    place: Option<(Target, Lane)>,
+}
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        if let Some(place) = &self.place {
+            lock(&self.client.shared.slots).remove(place);
         }
     }
 }

@@ -15,7 +15,9 @@ use super::NOT_AUTHORIZED;
 
 /// Answers for the one partition of the metadata topic; there is no other quorum.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    if let Err(code) = cx.may(AclOperation::Describe, On::Cluster) {
+    // The operator is not told: klog's verbs ask this to find a node that is in touch, and do without the answer.
+    if !cx.has_right(AclOperation::Describe, On::Cluster) {
+        let code = ErrorCode::ClusterAuthorizationFailed;
         let error_message = Some(NOT_AUTHORIZED.to_owned());
         return DescribeQuorumResponse { error_code: code.code(), error_message, ..DescribeQuorumResponse::default() };
     }

@@ -447,10 +447,7 @@ impl Reader {
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
                 // Or this leader is a former one and does not know it: other brokers have their say first.
                 let is_in_doubt = asked.ask.leader_epoch < asked.ask.last_epoch;
-                if is_in_doubt {
-                    self.client.ask_others();
-                    self.refresh_wanted = true;
-                }
+                self.refresh_wanted |= is_in_doubt;
                 let not_before = is_in_doubt.then(|| Instant::now() + DOUBT_REST);
                 self.board.state().partitions.entry(tp).and_modify(|reading| (reading.last_epoch, reading.not_before) = (None, not_before));
             }

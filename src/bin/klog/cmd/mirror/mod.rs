@@ -365,9 +365,11 @@ impl Mirror {
         error: &anyhow::Error,
         failed: &mut Relay<'_>,
         later: Later<'_>,
-        refusals: &mut BTreeMap<(TopicPartition, u64), u32>,
+        refusals: &mut BTreeMap<Option<(TopicPartition, u64)>, u32>,
     ) -> Option<(Relay<'_>, Settled)> {
-        let count = Some(refusals.entry(failed.unstored()?).or_default()).filter(|count| is_refusal(error) && **count < REFUSALS_MAX)?;
+        // Without idempotence each try repeats records, so all are counted together.
+        let record = Some(failed.unstored()?).filter(|_| self.to.client.config().producer.is_idempotent());
+        let count = Some(refusals.entry(record).or_default()).filter(|count| is_refusal(error) && **count < REFUSALS_MAX)?;
         match *count {
             0 => self.talk.note(format!("{error:#}; it is tried again with the settings that the source has now")),
             _ => self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX * *count).await }),

@@ -44,6 +44,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         target.client.producer.partitioner = Partitioner::Murmur2;
     }
     let session = Session::open_parallel(target)?;
+    session.prefer_current();
     let source = session.wait(session.client.topic_now(&from, false))?;
     let tps = place::partitions_of(&session, from.as_str(), None)?;
     let as_of = session.client.cluster();
@@ -84,7 +85,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             there.partitions.len()
         }
         None => {
-            if let Some(other) = other_target(&noted_by(&session, txn).unwrap_or_default(), &from, &to) {
+            if let Some(other) = other_target(&noted_by(&session, txn.filter(|_| early_stop.is_some())).unwrap_or_default(), &from, &to) {
                 talk.warn(format!(
                     "this id has copied {from} to {other} so far, and will not go on there: each target needs one of its own"
                 ));
