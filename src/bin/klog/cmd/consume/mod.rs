@@ -139,7 +139,7 @@ fn topics(session: &Session, options: &Options, wanted: &Wanted, talk: Talk) -> 
         return Err(failure.hint("klog topic list shows what there is").into());
     }
     let named: Vec<&str> = options.topics.iter().map(String::as_str).collect();
-    topic::tell_unfound(&cluster, &patterns(&named)?, !options.exit, talk)?;
+    topic::tell_unfound(&cluster, &patterns(&named)?, options.range.to.is_none(), talk)?;
     Ok(found)
 }
 

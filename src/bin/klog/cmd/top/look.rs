@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use klog::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Isolation, TopicInfo, Topics, together};
+use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, Isolation, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, Status};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use regex::Regex;
@@ -67,7 +67,10 @@ impl Looker {
         }
         let admin = self.client.admin();
         let found = together(self.groups.clone().into_iter().map(|group| describe(&admin, group))).await;
-        look.problems.extend(found.iter().find_map(|(_, said)| said.problem.as_ref()).map(|error| format!("lag: {error}")));
+        // Who may describe the cluster is told of all groups, and cannot leave out those of others.
+        let is_fault = |error: &&ClientError| error.code() != Some(ErrorCode::GroupAuthorizationFailed);
+        look.problems
+            .extend(found.iter().find_map(|(_, said)| said.problem.as_ref().filter(is_fault)).map(|error| format!("lag: {error}")));
         match lags(&self.client, found).await {
             Ok(groups) => look.groups = groups,
             Err(error) => look.problems.push(format!("lag: {error}")),

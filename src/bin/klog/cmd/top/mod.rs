@@ -95,6 +95,10 @@ async fn snapshot(mut looker: Looker, interval: Duration, missing: Vec<Missing>,
         () = stop.wait() => return Err(Silent(FAILED).into()),
     };
     let mut picture = Picture::of(Some(&before), &now);
+    if picture.problems.is_empty() {
+        // Rates need both looks.
+        picture.problems = before.problems;
+    }
     picture.problems.extend(missing.into_iter().map(|missing| missing.failure.message));
     if talk.json {
         talk.object(&picture.json())?;

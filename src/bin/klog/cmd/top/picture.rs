@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klog::client::{PartitionInfo, TopicInfo};
+use klog::client::TopicInfo;
 use klog::cluster::{NodeStatus, Role, Status};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
@@ -52,6 +52,13 @@ pub struct TopicLook {
     pub info: TopicInfo,
     /// Where each partition starts and ends, and how many bytes its leader has, as far as known; in the order of `info`.
     pub extents: Vec<Extent>,
+}
+
+impl TopicLook {
+    /// Whether every leader has said that: nothing comes to a partition without one, and everything may to one whose leader is silent.
+    fn is_told(&self, of: fn(&Extent) -> Option<i64>) -> bool {
+        self.extents.iter().zip(&self.info.partitions).all(|(extent, partition)| of(extent).is_some() || partition.leader.is_none())
+    }
 }
 
 /// How far a partition reaches.
@@ -157,8 +164,9 @@ impl Picture {
             .map(|(name, look)| GroupRow::of(name, before.and_then(|before| before.groups.get(name)), look, seconds))
             .collect();
         groups.sort_by(|a, b| b.look.lag.cmp(&a.look.lag).then_with(|| a.name.cmp(&b.name)));
-        let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second));
-        let bytes_per_second = sum(topics.iter().map(|topic| topic.bytes_per_second));
+        let is_told = |of| before.into_iter().chain([now]).flat_map(|look| look.topics.values()).all(|topic| topic.is_told(of));
+        let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second)).filter(|_| is_told(Extent::end));
+        let bytes_per_second = sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_told(|extent| extent.bytes));
         let nodes = match &now.local {
             Some(status) => status.nodes.iter().map(NodeRow::of_node).collect(),
             None => now.brokers.iter().map(|(id, address)| NodeRow::of_broker(*id, address, now)).collect(),
@@ -255,6 +263,12 @@ impl NodeRow {
     }
 }
 
+impl Extent {
+    fn end(&self) -> Option<i64> {
+        self.offsets.map(|(_, end)| end.get())
+    }
+}
+
 impl TopicRow {
     fn of(before: Option<&TopicLook>, now: &TopicLook, seconds: Option<f64>) -> TopicRow {
         // A topic that was deleted and made again has nothing to do with the one before.
@@ -264,9 +278,7 @@ impl TopicRow {
                 let earlier = before?.extents.get(at)?;
                 Some((of(extent)? - of(earlier)?).max(0) as f64 / seconds?)
             });
-            // Nothing comes to a partition without a leader. Everything may come to one whose leader did not answer.
-            let is_told = |(extent, partition): (&Extent, &PartitionInfo)| of(extent).is_some() || partition.leader.is_none();
-            sum(pairs).filter(|_| now.extents.iter().zip(&now.info.partitions).all(is_told))
+            sum(pairs).filter(|_| now.is_told(of) && before.is_none_or(|before| before.is_told(of)))
         };
         let whole = |of: fn(&Extent) -> Option<i64>| now.extents.iter().map(of).try_fold(0, |sum, part| Some(sum + part?));
         let partitions = &now.info.partitions;
@@ -275,7 +287,7 @@ impl TopicRow {
             leaders: partitions.iter().map(|partition| partition.leader).collect(),
             in_sync: partitions.iter().fold((0, 0), |(synced, all), p| (synced + p.in_sync.len(), all + p.replicas.len())),
             records: whole(|extent| extent.offsets.map(|(start, end)| (end - start).get())),
-            records_per_second: grown(|extent| extent.offsets.map(|(_, end)| end.get())),
+            records_per_second: grown(Extent::end),
             bytes: whole(|extent| extent.bytes),
             bytes_per_second: grown(|extent| extent.bytes),
         }
@@ -431,13 +443,18 @@ pub mod tests {
 
     #[test]
     fn the_rate_of_some_partitions_is_not_that_of_their_topic() {
-        let (_, mut now) = topic("a", 10, 0, &[1]);
-        now.info.partitions.push(now.info.partitions[0].clone());
-        now.extents.push(Extent::default());
-        let rate = |now: &TopicLook| TopicRow::of(Some(now), now, Some(1.0)).records_per_second;
-        assert_eq!(rate(&now), None);
-        now.info.partitions[1].leader = None;
-        assert_eq!(rate(&now), Some(0.0));
+        let (name, mut whole) = topic("a", 10, 0, &[1]);
+        whole.info.partitions.push(whole.info.partitions[0].clone());
+        whole.extents.push(whole.extents[0]);
+        let mut part = TopicLook { extents: vec![whole.extents[0], Extent::default()], ..whole.clone() };
+        let rates = |before: &TopicLook, now: &TopicLook| {
+            let at = |seconds, a: &TopicLook| look(seconds, vec![(name.clone(), a.clone()), topic("b", 1, 0, &[1])], &[]);
+            let picture = Picture::of(Some(&at(1, before)), &at(2, now));
+            (picture.topics.iter().find(|topic| topic.name == "a").unwrap().records_per_second, picture.records_per_second)
+        };
+        assert_eq!([rates(&whole, &part), rates(&part, &whole)], [(None, None); 2]);
+        part.info.partitions[1].leader = None;
+        assert_eq!(rates(&whole, &part), (Some(0.0), Some(0.0)));
     }
 
     #[test]

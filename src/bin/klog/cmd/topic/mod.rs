@@ -103,14 +103,14 @@ fn find_by(session: &Session, patterns: &[(String, Regex)], internal: bool) -> a
         if patterns.is_empty() { internal || !topic.internal } else { asked && (internal || !topic.internal) }
     };
     let found: Vec<TopicInfo> = cluster.topics.values().filter(|topic| fits(topic)).cloned().collect();
-    let missing = undescribed(&cluster, patterns).chain(unused(&cluster, patterns, internal)).collect();
+    let missing = undescribed(&cluster, patterns, internal).chain(unused(&cluster, patterns, internal)).collect();
     Ok((found, missing))
 }
 
 /// For who reads what fits these patterns, or everything: warns of each that nothing fits. A topic that is there and cannot be described is an
 /// error, unless the reader `follows` and so comes to it later.
 pub fn tell_unfound(cluster: &Cluster, patterns: &[(String, Regex)], follows: bool, talk: Talk) -> Result<(), Failure> {
-    for missing in undescribed(cluster, patterns) {
+    for missing in undescribed(cluster, patterns, false) {
         if !follows {
             return Err(missing.failure);
         }
@@ -121,12 +121,13 @@ pub fn tell_unfound(cluster: &Cluster, patterns: &[(String, Regex)], follows: bo
 }
 
 /// Topics that fit, of which brokers give an error in place of their partitions. What is gone or hidden is not meant by a pattern.
-fn undescribed(cluster: &Cluster, patterns: &[(String, Regex)]) -> impl Iterator<Item = Missing> {
+fn undescribed(cluster: &Cluster, patterns: &[(String, Regex)], internal: bool) -> impl Iterator<Item = Missing> {
     use ErrorCode::{TopicAuthorizationFailed, UnknownTopicId, UnknownTopicOrPartition};
     let there =
         cluster.failed.iter().filter(|(_, code)| !matches!(code, UnknownTopicOrPartition | UnknownTopicId | TopicAuthorizationFailed));
     let fitting = there.filter(|(name, _)| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(name)));
-    fitting.filter_map(|(name, _)| Some(Missing { name: name.clone(), failure: unknown(cluster, &TopicName::new(name).ok()?) }))
+    let names = fitting.filter_map(|(name, _)| TopicName::new(name).ok()).filter(move |name| internal || !name.is_internal());
+    names.map(|name| Missing { name: name.to_string(), failure: unknown(cluster, &name) })
 }
 
 /// The patterns that no topic fits.
