@@ -32,6 +32,8 @@ pub struct Coordinator {
     waiting: BTreeMap<Ticket, (i32, u64)>,
     last_ticket: Ticket,
     appends: BTreeMap<u64, AppendId>,
+    /// Those that nobody waits for any more, and an offset below which each stands.
+    late: BTreeMap<AppendId, Offset>,
     telling: Vec<Telling>,
     look_at: Tick,
 }
@@ -65,6 +67,7 @@ fn keep(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
             waiting: BTreeMap::new(),
             last_ticket: 0,
             appends: BTreeMap::new(),
+            late: BTreeMap::new(),
             telling: Vec::new(),
             look_at: tick,
         },
@@ -122,6 +125,11 @@ pub fn ask(run: &mut Run, (client, call): (i32, u64), id: TransactionalId, ask: 
 /// Lets time pass, and sends the markers that are due.
 pub fn poll(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
     keep(run, tick, around);
+    if let Some((coordinator, part)) = run.transactions.as_mut().zip(run.parts.get(&TXN_PARTITION))
+        && let Some((id, _)) = coordinator.late.extract_if(.., |_, end| *end <= part.replica.high_watermark()).last()
+    {
+        step(run, Event::Committed(id), tick, around);
+    }
     let Some(coordinator) = run.transactions.as_mut() else { return };
     let Some(transactions) = coordinator.transactions.as_ref() else { return };
     let rings = transactions.next_deadline().is_some_and(|at| at <= tick);
@@ -178,9 +186,14 @@ pub fn appended(run: &mut Run, call: u64, outcome: Outcome, tick: Tick, around: 
     let Some(id) = run.transactions.as_mut().and_then(|coordinator| coordinator.appends.remove(&call)) else { return };
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
-        Outcome::TooFewInSync | Outcome::TimedOut => Event::Refused(id, AppendFailure::NotReplicated),
-        Outcome::LeaderChanged => Event::Refused(id, AppendFailure::NotLeader),
+        Outcome::TooFewInSync | Outcome::TimedOut => Event::Late(id, AppendFailure::NotReplicated),
+        Outcome::LeaderChanged => Event::Late(id, AppendFailure::NotLeader),
     };
+    if let Some((coordinator, part)) = run.transactions.as_mut().zip(run.parts.get(&TXN_PARTITION))
+        && outcome != Outcome::Committed
+    {
+        coordinator.late.insert(id, part.log.end());
+    }
     step(run, event, tick, around);
 }
 

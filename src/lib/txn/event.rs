@@ -59,6 +59,9 @@ pub enum Event {
     ForgetUnused,
     /// This append and all before it are committed.
     Committed(AppendId),
+    /// This append stands in the log and is waited for no longer, for that reason. [`Event::Committed`] follows, if it comes to that under this
+    /// coordinator; its ids change by nothing else until then.
+    Late(AppendId, AppendFailure),
     /// This append did not happen.
     Refused(AppendId, AppendFailure),
 }

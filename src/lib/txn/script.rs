@@ -9,6 +9,7 @@
 //! end A ID P:E commit|abort [v2]
 //! slow · marked                                 markers are under way from now on; all of them are written
 //! hold · release · refuse [storage|leader|replicas|large]   appends wait; happen; do not happen
+//! late                                          appends that wait have done so for too long, and wait on
 //! wait MS                                       time passes; every deadline on the way rings
 //! overdue · forget                              the two looks that the node takes from time to time
 //! show · restart · deadline
@@ -106,6 +107,7 @@ impl Stage {
                 self.settle();
             }
             "refuse" => self.refuse(word(1)),
+            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append, AppendFailure::NotReplicated))),
             "wait" => self.wait(word(1).parse().expect("milliseconds")),
             "overdue" => self.step(Event::AbortOverdue),
             "forget" => self.step(Event::ForgetUnused),

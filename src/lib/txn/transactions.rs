@@ -87,6 +87,12 @@ impl Transactions {
                     self.settle(now, done, out);
                 }
             }
+            Event::Late(append, why) => {
+                let late = self.appends.iter_mut().find(|under_way| under_way.append == append);
+                out.extend(
+                    late.and_then(|late| late.reply.take()).map(|(ticket, _)| Effect::Reply(ticket, Err(TxnError::NotCommitted(why)))),
+                );
+            }
             Event::Refused(append, why) => {
                 if let Some(at) = self.appends.iter().position(|under_way| under_way.append == append) {
                     let lost = self.appends.remove(at).expect("its place was just found");

@@ -70,6 +70,10 @@ impl<S: Sort> Coordinator<S> {
             let (reader, reading) = (made.clone(), node.clone());
             let rest = tokio::task::spawn_blocking(move || reader.load(&reading, leads)).await;
             S::go_on(&made, &node, rest.unwrap_or_default());
+            if !leads {
+                // The node was cut off and may be back already: then this one stood in the way of the next.
+                S::of(&node).here(&node);
+            }
         });
         coordinator
     }

@@ -31,7 +31,7 @@ pub struct OwnLog {
 pub enum Stored {
     /// Every replica in sync has it.
     Committed,
-    /// It has to be waited for, by [`OwnLog::committed`].
+    /// It has to be waited for, by [`OwnLog::committed_at_last`].
     Waits(Written),
 }
 
@@ -143,7 +143,7 @@ impl OwnLog {
     }
 
     /// Waits for the disk and for the other replicas, not longer than an operator allows.
-    pub async fn committed(&self, node: &Node, written: Written) -> Result<(), NotStored> {
+    async fn committed(&self, node: &Node, written: Written) -> Result<(), NotStored> {
         let deadline = node.clock.tick().plus_ms(node.settings().offsets_commit_timeout_ms);
         let end = written.end();
         if written.needs_flush && !node.flushes.begin(&self.partition, end, node.clock.wall()).succeeds().await {
@@ -156,8 +156,12 @@ impl OwnLog {
         }
     }
 
-    /// Waits until all below `end` is committed, however long that takes. Returns whether the leadership lasts that long.
-    pub async fn committed_at_last(&self, end: Offset) -> bool {
+    /// Waits until it is committed, however long that takes; `late` hears why nobody else is to wait so long. Returns whether the leadership
+    /// lasts that long: what stands in the log comes to count also where the node was cut off meanwhile.
+    pub async fn committed_at_last(&self, node: &Node, written: Written, late: impl FnOnce(NotStored)) -> bool {
+        let end = written.end();
+        let Err(why) = self.committed(node, written).await else { return true };
+        late(why);
         while self.partition.high_watermark() < end && self.is_lasting() {
             tokio::time::sleep(Duration::from_millis(SETTLE_MS)).await;
         }

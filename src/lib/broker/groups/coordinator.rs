@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Record, Reply, Ticket};
+use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket};
 use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
 use crate::types::{Clock as _, Tick};
 use crate::wire::records::ProducerStamp;
@@ -28,6 +28,33 @@ pub struct Core {
     loaded_at: Instant,
     /// Whether the topics of the offsets have been held against those that there are.
     is_swept: bool,
+    clock: Stopwatch,
+}
+
+/// The time of groups, which stands still while the node is cut off: their members cannot be heard then, and a node that starts anew gives each
+/// a whole session, too.
+#[derive(Default)]
+struct Stopwatch {
+    read_at: Tick,
+    is_standing: bool,
+    /// How far it is behind the node's time.
+    stood_ms: u64,
+}
+
+impl Stopwatch {
+    /// Its time. That since the last reading counts only if it was to run at both.
+    fn read(&mut self, now: Tick, runs: bool) -> Tick {
+        if self.is_standing || !runs {
+            self.stood_ms += now.ms_since(self.read_at);
+        }
+        (self.read_at, self.is_standing) = (now, !runs);
+        Tick::from_ms(now.as_ms().saturating_sub(self.stood_ms))
+    }
+
+    /// When it shows that, by the node's time.
+    fn shows_at(&self, time: Tick) -> Option<Tick> {
+        (!self.is_standing).then(|| time.plus_ms(self.stood_ms))
+    }
 }
 
 /// The transaction that a request speaks of: what its records, or its marker, are stamped with.
@@ -61,15 +88,17 @@ impl Sort for OfGroups {
     fn load(log: &OwnLog, node: &Node) -> Option<(Core, ())> {
         let mut groups = replay::groups_in(log, node, Arc::new(rules(&node.settings())))?;
         let mut effects = Vec::new();
-        groups.replayed(node.now(), node.groups.view.of(node), &mut effects);
+        let now = node.now();
+        groups.replayed(now, node.groups.view.of(node), &mut effects);
         assert!(effects.is_empty(), "nobody has asked for anything yet");
-        Some((Core { groups, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false }, ()))
+        let clock = Stopwatch { read_at: now.tick, ..Stopwatch::default() };
+        Some((Core { groups, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false, clock }, ()))
     }
 
     fn go_on(_: &Arc<Coordinator<OfGroups>>, _: &Arc<Node>, (): ()) {}
 
     fn next_deadline(core: &Core) -> Option<Tick> {
-        core.groups.next_deadline()
+        core.clock.shows_at(core.groups.next_deadline()?)
     }
 }
 
@@ -101,6 +130,20 @@ impl Coordinator<OfGroups> {
         }
     }
 
+    /// Finds out whether the node has been cut off, or is back.
+    pub(super) fn look_at_clock(&self, node: &Node) {
+        if let Ok(mut state) = self.lock() {
+            self.now(node, &mut state.core);
+        }
+    }
+
+    fn now(&self, node: &Node, core: &mut Core) -> Now {
+        let (now, is_present) = (node.now(), self.log.is_present());
+        // Topics may be deleted meanwhile.
+        core.is_swept &= is_present;
+        Now { tick: core.clock.read(now.tick, is_present), ..now }
+    }
+
     /// Looks whose clients are gone while they waited.
     pub(super) fn look_for_hung_up(self: &Arc<Self>, node: &Arc<Node>) {
         let hung_up = self.lock().map(|mut state| state.take_hung_up());
@@ -113,7 +156,7 @@ impl Coordinator<OfGroups> {
     pub(super) fn sweep(self: &Arc<Self>, node: &Arc<Node>, sweep: Sweep) {
         let Ok(mut state) = self.lock() else { return };
         // Until then a topic that this node does not know may be a new one.
-        if (sweep == Sweep::Again || !state.core.is_swept) && node.knows_all_before(state.core.loaded_at) {
+        if (sweep == Sweep::Again || !state.core.is_swept) && self.log.is_present() && node.knows_all_before(state.core.loaded_at) {
             state.core.is_swept = true;
             // Commits are checked against the table, which is ahead of the image.
             let table = node.partitions.table();
@@ -143,8 +186,9 @@ impl Coordinator<OfGroups> {
                 events.push_front(Event::Cluster(cluster));
             }
         }
+        let now = self.now(node, &mut state.core);
         while let Some(event) = events.pop_front() {
-            state.core.groups.step(node.now(), event, &mut effects);
+            state.core.groups.step(now, event, &mut effects);
             for effect in effects.drain(..) {
                 match effect {
                     Effect::Append(id, records) => events.extend(self.append(node, id, &records, Within::Nothing)),
@@ -155,7 +199,7 @@ impl Coordinator<OfGroups> {
                 }
             }
         }
-        OfGroups::of(node).show(state.core.groups.next_deadline());
+        OfGroups::of(node).show(OfGroups::next_deadline(&state.core));
         answer
     }
 
@@ -189,15 +233,8 @@ impl Coordinator<OfGroups> {
     }
 
     async fn finish(self: Arc<Self>, node: Arc<Node>, id: AppendId, written: Written) {
-        let end = written.end();
-        let event = match self.log.committed(&node, written).await {
-            Ok(()) => Event::Committed(id),
-            Err(why) => {
-                self.drive(&node, Event::Late(id, not_stored(why)));
-                if self.log.committed_at_last(end).await { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) }
-            }
-        };
-        self.drive(&node, event);
+        let is_committed = self.log.committed_at_last(&node, written, |why| self.drive(&node, Event::Late(id, not_stored(why)))).await;
+        self.drive(&node, if is_committed { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) });
     }
 }
 
@@ -215,5 +252,19 @@ fn not_stored(why: NotStored) -> AppendFailure {
         NotStored::NotLeader => AppendFailure::NotLeader,
         NotStored::NotReplicated => AppendFailure::NotReplicated,
         NotStored::Storage => AppendFailure::Storage,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_session_runs_out_while_nobody_can_be_heard() {
+        let mut clock = Stopwatch::default();
+        let readings = [(1_000, true), (3_000, false), (60_000, false), (64_000, true), (65_000, true)];
+        let read = readings
+            .map(|(ms, runs)| (clock.read(Tick::from_ms(ms), runs).as_ms(), clock.shows_at(Tick::from_ms(10_000)).map(Tick::as_ms)));
+        assert_eq!(read, [(1_000, Some(10_000)), (1_000, None), (1_000, None), (1_000, Some(73_000)), (2_000, Some(73_000))]);
     }
 }

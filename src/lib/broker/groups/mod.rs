@@ -103,6 +103,7 @@ pub async fn run(node: Arc<Node>) {
         }
         let now = node.clock.tick();
         for coordinator in coordinators.all() {
+            coordinator.look_at_clock(&node);
             if coordinator.next_deadline().is_some_and(|at| at <= now) {
                 coordinator.drive(&node, Event::TimePassed);
             }

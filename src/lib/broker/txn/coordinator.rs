@@ -153,11 +153,8 @@ impl Coordinator<OfTransactions> {
     }
 
     async fn finish(self: Arc<Self>, node: Arc<Node>, append: AppendId, written: Written) {
-        let event = match self.log.committed(&node, written).await {
-            Ok(()) => Event::Committed(append),
-            Err(why) => Event::Refused(append, failure(why)),
-        };
-        self.drive(&node, event);
+        let is_committed = self.log.committed_at_last(&node, written, |why| self.drive(&node, Event::Late(append, failure(why)))).await;
+        self.drive(&node, if is_committed { Event::Committed(append) } else { Event::Refused(append, AppendFailure::NotLeader) });
     }
 }
 

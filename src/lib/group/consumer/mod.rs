@@ -376,7 +376,10 @@ impl Group {
             // What is written behind its tombstones would bring it back.
             Phase::Dead => (),
             _ if self.consumers.is_some() => self.write(turn, Vec::new(), None),
-            Phase::Empty if !self.unwritten.is_empty() => turn.append(self.records(&BTreeMap::new()), Then::Nothing),
+            // A group that only holds offsets has no record of its own.
+            Phase::Empty if self.protocol_type.is_some() && !self.unwritten.is_empty() => {
+                turn.append(self.records(&BTreeMap::new()), Then::Nothing)
+            }
             // The members of a classic group rebalance, and that ends with a record.
             Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => (),
         }
