@@ -4,13 +4,17 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
+use klog::wire::api::k26_end_txn::EndTxnRequest;
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::wire::api::k65_describe_transactions::DescribeTransactionsRequest;
 use klog::wire::error::ErrorCode;
 use nix::errno::Errno;
 
 use crate::cli_records::{check, klog, ok};
+use crate::cli_txn::writer;
 use crate::cluster_faults::{Trio, isr_is, produce};
 use crate::cluster_local::Place;
+use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
 /// A call that is refused with this does not return until it is allowed.
@@ -159,6 +163,29 @@ fn a_sync_that_fails_is_told_with_its_partition_and_its_cause() {
     (0..3).for_each(|_| drop(ok(&node, &["produce", "t", "-X", "enable.idempotence=false"], &[b'x'; 400_000])));
     node.has_said("t-0 takes no records until the node starts again: ");
     node.has_said("Input/output error");
+}
+
+/// A power cut may take the decision, and the rest would be aborted.
+#[test]
+fn no_commit_is_carried_out_whose_sync_has_failed() {
+    let system = System::new();
+    let node = system.start();
+    ok(&node, &["produce", "t"], b"first\n");
+    let (mut child, _stdin) = writer(&node, "t", "id");
+    ok(&node, &["topic", "config", "set", "__transaction_state", "flush.messages=1"], b"");
+    let mut conn = Raw::connect(node.address()).unwrap();
+    let open = conn.call(0, &DescribeTransactionsRequest { transactional_ids: vec!["id".to_owned()] }).transaction_states.remove(0);
+    let commit = EndTxnRequest {
+        transactional_id: "id".to_owned(),
+        producer_id: open.producer_id,
+        producer_epoch: open.producer_epoch,
+        committed: true,
+    };
+    system.refuse("fdatasync", Errno::EIO);
+    let codes = [(); 3].map(|()| conn.call(3, &commit).error_code);
+    child.kill().and_then(|()| child.wait()).unwrap();
+    assert!(!codes.contains(&0), "{codes:?}");
+    check(&node, &["consume", "t", "-e"], "first\n");
 }
 
 #[test]

@@ -142,6 +142,8 @@ pub fn append(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::Io(_) | AppendError::Poisoned => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+        // Producers abort for this one and raise their epoch (KIP-360). The one above is the end of librdkafka's.
+        AppendError::SequenceAborted { .. } => ErrorCode::UnknownProducerId,
         AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. } => ErrorCode::InvalidProducerEpoch,
         AppendError::TransactionOpen { .. } | AppendError::NoTransaction { .. } => ErrorCode::InvalidTxnState,
         AppendError::OldCoordinatorEpoch { .. } => ErrorCode::TransactionCoordinatorFenced,

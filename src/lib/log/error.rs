@@ -64,6 +64,14 @@ pub enum AppendError {
         /// The last one known of it; −1 for none in this epoch.
         last_sequence: i32,
     },
+    /// The batch has the sequences of one that was aborted.
+    #[error("producer {producer_id}: sequence {sequence} is that of records which were aborted")]
+    SequenceAborted {
+        /// The producer.
+        producer_id: i64,
+        /// Its batch's first sequence.
+        sequence: i32,
+    },
     /// The producer's epoch is older than one that was seen.
     #[error("producer {producer_id}: epoch {epoch} is older than {current}")]
     OldProducerEpoch {

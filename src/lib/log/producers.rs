@@ -261,13 +261,9 @@ impl Producer {
         self.batches.back().map_or(-1, |batch| batch.last_sequence)
     }
 
-    /// The batch of which this one is a repetition. That is none of a transaction which has ended: librdkafka gives the sequences of what it
-    /// has aborted without an answer to other records, and those would be committed without being there.
     fn find(&self, batch: &BatchHeader) -> Option<&SequencedBatch> {
         let same = |known: &&SequencedBatch| known.first_sequence() == batch.base_sequence && known.last_sequence == batch.last_sequence();
-        let counts =
-            |known: &&SequencedBatch| !batch.attributes.is_transactional() || self.txn_first.is_some_and(|first| first <= known.last);
-        if self.epoch == batch.producer_epoch { self.batches.iter().find(same).filter(counts) } else { None }
+        if self.epoch == batch.producer_epoch { self.batches.iter().find(same) } else { None }
     }
 
     /// Kafka's `ProducerAppendInfo.appendEndTxnMarker`. A marker that was written and whose answer was lost comes again: where its epoch is
@@ -342,42 +338,23 @@ mod tests {
     use super::*;
     use crate::wire::records::Attributes;
 
-    /// One record.
-    fn header(base_offset: i64, producer_id: i64, base_sequence: i32, attributes: Attributes) -> BatchHeader {
-        BatchHeader {
-            base_offset,
+    #[test]
+    fn a_flood_of_producers_has_the_oldest_forgotten() {
+        let batch = |number: i64| BatchHeader {
+            base_offset: number,
             batch_len: 0,
             leader_epoch: 0,
             crc: 0,
-            attributes,
+            // The first one's transaction stays open.
+            attributes: Attributes::from_bits(if number == 0 { 1 << 4 } else { 0 }),
             last_offset_delta: 0,
             base_timestamp: 0,
             max_timestamp: 0,
-            producer_id,
+            producer_id: number,
             producer_epoch: 0,
-            base_sequence,
+            base_sequence: 0,
             records_count: 1,
-        }
-    }
-
-    #[test]
-    fn what_was_aborted_stands_for_no_batch_of_the_next_transaction() {
-        let batch = |offset, sequence| header(offset, 7, sequence, Attributes::default().transactional());
-        let verdict = |producers: &Producers, sequence| producers.check(&batch(9, sequence), None, Origin::Client, Known::Trusted);
-        let mut producers = Producers::default();
-        producers.apply(&batch(0, 0), None);
-        assert!(matches!(verdict(&producers, 0), Ok(Verdict::Duplicate(_))));
-        producers.apply(&batch(1, -1), Some(Marker { control: ControlType::Abort, coordinator_epoch: 0 }));
-        assert!(matches!(verdict(&producers, 0), Err(AppendError::OutOfOrderSequence { .. })));
-        producers.apply(&batch(2, 1), None);
-        assert!(matches!(verdict(&producers, 0), Err(AppendError::OutOfOrderSequence { .. })));
-        assert!(matches!(verdict(&producers, 1), Ok(Verdict::Duplicate(_))));
-    }
-
-    #[test]
-    fn a_flood_of_producers_has_the_oldest_forgotten() {
-        // The first one's transaction stays open.
-        let batch = |number: i64| header(number, number, 0, Attributes::from_bits(if number == 0 { 1 << 4 } else { 0 }));
+        };
         let mut producers = Producers::default();
         for number in 0..=PRODUCERS_PER_PARTITION_MAX as i64 {
             producers.apply(&batch(number), None);

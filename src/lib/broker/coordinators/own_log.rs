@@ -156,12 +156,16 @@ impl OwnLog {
         }
     }
 
-    /// Waits until it is committed, however long that takes; `late` hears why nobody else is to wait so long. Returns whether the leadership
-    /// lasts that long: what stands in the log comes to count also where the node was cut off meanwhile.
+    /// Waits until it is committed, however long that takes; `late` hears why nobody else is to wait so long. Returns whether it
+    /// came to that under this leadership: what stands in the log comes to count also where the node was cut off meanwhile.
     pub async fn committed_at_last(&self, node: &Node, written: Written, late: impl FnOnce(NotStored)) -> bool {
         let end = written.end();
         let Err(why) = self.committed(node, written).await else { return true };
         late(why);
+        if why == NotStored::Storage {
+            // The high watermark knows nothing of a flush that failed, and the log takes nothing that would say otherwise.
+            return false;
+        }
         while self.partition.high_watermark() < end && self.is_lasting() {
             tokio::time::sleep(Duration::from_millis(SETTLE_MS)).await;
         }

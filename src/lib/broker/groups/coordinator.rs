@@ -31,6 +31,9 @@ pub struct Core {
     clock: Stopwatch,
 }
 
+/// A [`Stopwatch`] that was not read for longer belongs to a process that stood still.
+const UNREAD_MS_MAX: u64 = super::HUNG_UP_EVERY_MS + 2_000;
+
 /// The time of groups, which stands still while the node is cut off: their members cannot be heard then, and a node that starts anew gives each
 /// a whole session, too.
 #[derive(Default)]
@@ -42,10 +45,11 @@ struct Stopwatch {
 }
 
 impl Stopwatch {
-    /// Its time. That since the last reading counts only if it was to run at both.
+    /// Its time. That since the last reading counts only if it was to run at both, and the process ran in between.
     fn read(&mut self, now: Tick, runs: bool) -> Tick {
-        if self.is_standing || !runs {
-            self.stood_ms += now.ms_since(self.read_at);
+        let passed_ms = now.ms_since(self.read_at);
+        if self.is_standing || !runs || UNREAD_MS_MAX < passed_ms {
+            self.stood_ms += passed_ms;
         }
         (self.read_at, self.is_standing) = (now, !runs);
         Tick::from_ms(now.as_ms().saturating_sub(self.stood_ms))
@@ -266,5 +270,6 @@ mod tests {
         let read = readings
             .map(|(ms, runs)| (clock.read(Tick::from_ms(ms), runs).as_ms(), clock.shows_at(Tick::from_ms(10_000)).map(Tick::as_ms)));
         assert_eq!(read, [(1_000, Some(10_000)), (1_000, None), (1_000, None), (1_000, Some(73_000)), (2_000, Some(73_000))]);
+        assert_eq!(clock.read(Tick::from_ms(80_000), true).as_ms(), 2_000, "the process was paused");
     }
 }

@@ -32,6 +32,19 @@ fn append(log: &mut Log, batch: &ValidBatch) -> Result<i64, AppendError> {
 }
 
 #[test]
+fn what_was_aborted_stands_for_no_batch_of_the_next_transaction() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for (sequence, commits) in [(0, true), (1, false)] {
+        append(&mut log, &records(0, sequence, &[b"old"])).expect("appends");
+        append(&mut log, &marker(0, 0, commits, false)).expect("ends");
+    }
+    append(&mut log, &records(0, 2, &[b"open"])).expect("appends");
+    let again = [0, 1, 2].map(|sequence| append(&mut log, &records(0, sequence, &[b"new"])));
+    assert!(matches!(again, [Ok(0), Err(AppendError::SequenceAborted { sequence: 1, .. }), Ok(4)]), "{again:?}");
+}
+
+#[test]
 fn markers_end_what_they_are_meant_for() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = open(folder.path(), &config(&[]), CLEAN);
