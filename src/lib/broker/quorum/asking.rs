@@ -59,8 +59,8 @@ pub enum ControlError {
 impl Node {
     /// Asks the controller of the cluster something. Once this returns, it is committed and this node shows it. What a broker asks on its own
     /// behalf (registration, ISR changes, producer ids, the first user) goes to the controller wherever that is and is asked again until half a minute is
-    /// over, which does no harm if it was carried out already. What clients ask is decided here or not at all: their requests are
-    /// forwarded whole.
+    /// over, which does no harm if it was carried out already; ISR changes only until they have left once. What clients ask is decided
+    /// here or not at all: their requests are forwarded whole.
     pub async fn control(self: &Arc<Self>, command: Command) -> Result<Reply, ControlError> {
         let deadline = Instant::now() + ASK_MAX;
         match to_request(&command) {
@@ -134,7 +134,9 @@ impl Node {
                 Ok(done) => return self.see(done, deadline).await,
                 Err(error) => error,
             };
-            if deadline <= Instant::now() {
+            // A replica asks again by itself, and has to know that its proposal may be carried out yet, whatever the next answer is.
+            let is_in_doubt = matches!(command, Command::AlterPartitions { .. }) && role.leader.is_some();
+            if is_in_doubt || deadline <= Instant::now() {
                 return Err(error);
             }
             tokio::select! {

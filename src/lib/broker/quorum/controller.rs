@@ -405,10 +405,13 @@ impl Term<'_> {
             }
             let (node, role, mut seen) = (self.node, self.role, self.node.metadata.watch());
             tokio::select! {
-                // While this node leads without a break, what it proposed is what stands there.
                 reached = seen.wait_for(|seen| index <= seen.index) => if reached.is_err() { return },
-                _ = node.quorum.roles.changed_from(role) => return refuse(batch, &|| ControlError::Lost),
+                _ = node.quorum.roles.changed_from(role) => (),
                 never = self.take_beats_meanwhile(asks, index) => match never {},
+            }
+            // Only while this node leads without a break is what it proposed what stands there. Both may have happened since the last look.
+            if node.quorum.roles.role() != role {
+                return refuse(batch, &|| ControlError::Lost);
             }
             return self.answer(batch, replies, index);
         }
