@@ -464,3 +464,19 @@ fn a_newest_record_that_is_not_told_is_not_shown_as_none() {
     let (code, said) = through(&watched, "topic offsets t", b"");
     assert!(code == Some(1) && said.contains("UNKNOWN_SERVER_ERROR"), "{said}");
 }
+
+#[test]
+fn a_change_without_an_answer_is_not_said_to_have_failed() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"x\n");
+    for (api, words, is_change) in [
+        (ApiKey::CreateTopics, "topic create u", true),
+        (ApiKey::CreateTopics, "topic create v --dry-run", false),
+        (ApiKey::DeleteRecords, "topic trim t -o 1 -y", true),
+    ] {
+        let held = watched.holds(api);
+        let (code, said) = through(&watched, &format!("{words} -X default.api.timeout.ms=2000 -X request.timeout.ms=2000"), b"");
+        assert_eq!((code, said.contains("may have been made")), (Some(1), is_change), "{words}: {said}");
+        held.recv_timeout(LONG).unwrap();
+    }
+}

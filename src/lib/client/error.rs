@@ -195,6 +195,9 @@ pub enum ClientError {
         /// What became of the question.
         reason: Box<ClientError>,
     },
+    /// A request for a change that has left and got no final answer. Its code, and whether it is retriable, are those of its reason.
+    #[error("{0}; the change may have been made all the same")]
+    Unsure(Box<ClientError>),
     /// The producer or consumer was closed.
     #[error("the {0} is closed")]
     Closed(&'static str),
@@ -259,13 +262,22 @@ impl ClientError {
 
     /// Kafka's code, if a broker sent one.
     pub fn code(&self) -> Option<ErrorCode> {
-        if let ClientError::Broker { code, .. } = self { Some(*code) } else { None }
+        if let ClientError::Broker { code, .. } = self.reason() { Some(*code) } else { None }
+    }
+
+    /// As the end of a request for a change that has left. What is not retriable is a final answer.
+    pub(crate) fn unsure(self) -> ClientError {
+        if self.is_retriable() { ClientError::Unsure(Box::new(self)) } else { self }
+    }
+
+    fn reason(&self) -> &ClientError {
+        if let ClientError::Unsure(reason) = self { reason } else { self }
     }
 
     /// Whether the same call may well succeed a little later.
     pub fn is_retriable(&self) -> bool {
         let by_kind = matches!(
-            self,
+            self.reason(),
             ClientError::NoBroker { .. }
                 | ClientError::Connect { .. }
                 | ClientError::NoToken { .. }
@@ -325,6 +337,7 @@ impl ClientError {
             ClientError::Undecided { transactional_id, reason } => {
                 ClientError::Undecided { transactional_id: transactional_id.clone(), reason: Box::new(reason.again()) }
             }
+            ClientError::Unsure(reason) => ClientError::Unsure(Box::new(reason.again())),
             ClientError::Closed(what) => ClientError::Closed(what),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{Admin, ClientError, Each, is_moved};
+use super::{Admin, ClientError, Does, Each, is_moved};
 use crate::access::Mechanism;
 use crate::wire::api::k48_describe_client_quotas::{DescribeClientQuotasRequest, RequestComponent};
 use crate::wire::api::k49_alter_client_quotas::{AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp};
@@ -84,7 +84,7 @@ impl Admin {
                 }
             }
         }
-        let response = self.to_controller(&request, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
+        let response = self.to_controller(&request, Does::Change, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
         match response.results.into_iter().next() {
             None => Err(ClientError::broker(subject(user), ErrorCode::UnknownServerError, None)),
             Some(result) => ClientError::check(|| subject(user), result.error_code, result.error_message),
@@ -126,7 +126,8 @@ impl Admin {
         };
         let entries = vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
         let request = AlterClientQuotasRequest { entries, validate_only };
-        let response = self.to_controller(&request, |r| r.entries.iter().any(|entry| is_moved(entry.error_code))).await?;
+        let response =
+            self.to_controller(&request, Does::of(validate_only), |r| r.entries.iter().any(|entry| is_moved(entry.error_code))).await?;
         match response.entries.into_iter().next() {
             None => Err(ClientError::broker("quotas", ErrorCode::UnknownServerError, None)),
             Some(answer) => ClientError::check(|| "quotas".to_owned(), answer.error_code, answer.error_message),

@@ -1,6 +1,6 @@
 //! Access rules.
 
-use super::{Admin, ClientError, Each, is_moved};
+use super::{Admin, ClientError, Does, Each, is_moved};
 use crate::access::{Acl, AclOperation, PatternFilter, PatternType, Permission, ResourceKind, Rule};
 use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
 use crate::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
@@ -45,7 +45,7 @@ impl Admin {
             permission_type: acl.rule.permission.number(),
         };
         let request = CreateAclsRequest { creations: acls.iter().map(creation).collect() };
-        let response = self.to_controller(&request, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
+        let response = self.to_controller(&request, Does::Change, |r| r.results.iter().any(|result| is_moved(result.error_code))).await?;
         Ok(outcomes(acls, response.results.into_iter().map(|result| (result.error_code, result.error_message))))
     }
 
@@ -61,7 +61,8 @@ impl Admin {
             permission_type: acl.rule.permission.number(),
         };
         let request = DeleteAclsRequest { filters: acls.iter().map(filter).collect() };
-        let response = self.to_controller(&request, |r| r.filter_results.iter().any(|result| is_moved(result.error_code))).await?;
+        let response =
+            self.to_controller(&request, Does::Change, |r| r.filter_results.iter().any(|result| is_moved(result.error_code))).await?;
         let outcome = |result: ResponseFilterResult| {
             let failed = result.matching_acls.into_iter().find(|acl| acl.error_code != 0);
             failed.map_or((result.error_code, result.error_message), |acl| (acl.error_code, acl.error_message))

@@ -1,6 +1,6 @@
 //! Settings of topics, brokers and groups: read and change.
 
-use super::{Admin, ClientError, Each};
+use super::{Admin, ClientError, Does, Each};
 use crate::types::BrokerId;
 use crate::wire::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource, ResponseConfig};
 use crate::wire::api::k44_incremental_alter_configs::{
@@ -199,7 +199,12 @@ impl Admin {
         };
         let response = match resource.home() {
             Some(broker) => self.client.retry("IncrementalAlterConfigs", || self.client.call(broker, &request)).await?,
-            None => self.to_controller(&request, |r| r.responses.iter().any(|answer| super::is_moved(answer.error_code))).await?,
+            None => {
+                self.to_controller(&request, Does::of(validate_only), |r| {
+                    r.responses.iter().any(|answer| super::is_moved(answer.error_code))
+                })
+                .await?
+            }
         };
         match response.responses.into_iter().next() {
             None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),

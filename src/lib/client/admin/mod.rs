@@ -108,35 +108,55 @@ impl Admin {
     }
 
     /// A request to the controller. When it moved, the next try asks where to.
-    async fn to_controller<R: Request>(&self, request: &R, moved: impl Fn(&R::Response) -> bool) -> Result<R::Response, ClientError> {
-        Ok(self.to_controller_unsure(request, moved).await?.0)
+    async fn to_controller<R: Request>(
+        &self,
+        request: &R,
+        does: Does,
+        moved: impl Fn(&R::Response) -> bool,
+    ) -> Result<R::Response, ClientError> {
+        Ok(self.to_controller_unsure(request, does, moved).await?.0)
     }
 
     /// The same, and whether an earlier try had no final answer: that one may have done what this one is refused for.
     async fn to_controller_unsure<R: Request>(
         &self,
         request: &R,
+        does: Does,
         moved: impl Fn(&R::Response) -> bool,
     ) -> Result<(R::Response, bool), ClientError> {
         let unsure = AtomicBool::new(false);
-        self.client
-            .retry(R::KEY.name(), async || {
-                let called = self.client.call_controller(request).await;
-                if let Some(error) = called.as_ref().err().filter(|error| error.is_retriable()) {
-                    unsure.fetch_or(!error.is_connecting(), Ordering::Relaxed);
-                    // The controller that we know may be gone, and another in its place.
-                    self.client.ask_metadata(Topics::None, false).await?;
-                }
-                let response = called?;
-                if moved(&response) {
-                    // One that lost its office amid the change may have had it committed.
-                    unsure.store(true, Ordering::Relaxed);
-                    self.client.ask_metadata(Topics::None, false).await?;
-                    return Err(ClientError::broker(R::KEY.name(), ErrorCode::NotController, None));
-                }
-                Ok((response, unsure.load(Ordering::Relaxed)))
-            })
-            .await
+        let once = async || {
+            // Time may run out amid the call.
+            let was_unsure = unsure.swap(true, Ordering::Relaxed);
+            let called = self.client.call_controller(request).await;
+            if let Some(error) = called.as_ref().err().filter(|error| error.is_retriable()) {
+                unsure.store(was_unsure || !error.is_connecting(), Ordering::Relaxed);
+                // The controller that we know may be gone, and another in its place.
+                self.client.ask_metadata(Topics::None, false).await?;
+            }
+            let response = called?;
+            if moved(&response) {
+                // One that lost its office amid the change may have had it committed.
+                self.client.ask_metadata(Topics::None, false).await?;
+                return Err(ClientError::broker(R::KEY.name(), ErrorCode::NotController, None));
+            }
+            Ok((response, was_unsure))
+        };
+        let answered = self.client.retry(R::KEY.name(), once).await;
+        answered.map_err(|error| if does == Does::Change && unsure.into_inner() { error.unsure() } else { error })
+    }
+}
+
+/// What a request is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Does {
+    Change,
+    Look,
+}
+
+impl Does {
+    fn of(validate_only: bool) -> Does {
+        if validate_only { Does::Look } else { Does::Change }
     }
 }
 

@@ -155,7 +155,9 @@ impl Admin {
             }
             answers
         };
-        self.at_leaders(asked, build, read).await
+        // A leader that took the request has moved its own start, and may lead again.
+        let each = self.at_leaders(asked, build, read).await.map_err(ClientError::unsure)?;
+        Ok(each.into_iter().map(|(tp, start)| (tp, start.map_err(ClientError::unsure))).collect())
     }
 
     /// For each epoch, the largest one that is not newer and where it ends; `None` where the leader knows no such epoch.

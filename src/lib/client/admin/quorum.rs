@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, ClientError, Each, by_topic, is_moved};
+use super::{Admin, ClientError, Does, Each, by_topic, is_moved};
 use crate::client::Topics;
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -148,7 +148,7 @@ impl Admin {
             by_topic(&all).into_iter().map(|(topic, of)| RequestTopicPartition { topic, partitions: partitions(of) }).collect()
         });
         let request = ElectLeadersRequest { election_type: i8::from(unclean), topic_partitions: topics, timeout_ms: self.timeout_ms() };
-        let response = self.to_controller(&request, |response| is_moved(response.error_code)).await?;
+        let response = self.to_controller(&request, Does::Change, |response| is_moved(response.error_code)).await?;
         ClientError::check(|| "ElectLeaders".to_owned(), response.error_code, None)?;
         let mut each = Vec::new();
         for topic in response.replica_election_results {
@@ -167,7 +167,7 @@ impl Admin {
     /// Makes the cluster forget a broker that is gone for good.
     pub async fn unregister_broker(&self, broker: BrokerId) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest { broker_id: broker.get() };
-        let response = self.to_controller(&request, |response| is_moved(response.error_code)).await?;
+        let response = self.to_controller(&request, Does::Change, |response| is_moved(response.error_code)).await?;
         ClientError::check(|| format!("broker {broker}"), response.error_code, response.error_message)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, ClientError, Each, by_topic, is_moved};
+use super::{Admin, ClientError, Does, Each, by_topic, is_moved};
 use crate::client::{Cluster, Topics};
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::k45_alter_partition_reassignments::{
@@ -68,7 +68,7 @@ impl Admin {
                 .collect(),
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let response = self.to_controller(&request, |r| is_moved(r.error_code)).await?;
+        let response = self.to_controller(&request, Does::Change, |r| is_moved(r.error_code)).await?;
         ClientError::check(|| "AlterPartitionReassignments".to_owned(), response.error_code, response.error_message)?;
         let mut answers = BTreeMap::new();
         for topic in response.responses {
@@ -95,7 +95,7 @@ impl Admin {
             timeout_ms: self.timeout_ms(),
             topics: asked.map(|topics| topics.into_iter().map(topic).collect()),
         };
-        let response = self.to_controller(&request, |r| is_moved(r.error_code)).await?;
+        let response = self.to_controller(&request, Does::Look, |r| is_moved(r.error_code)).await?;
         ClientError::check(|| "ListPartitionReassignments".to_owned(), response.error_code, response.error_message)?;
         let mut moving = Vec::new();
         for topic in response.topics {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, ClientError, Each, gone_anyway, is_moved};
+use super::{Admin, ClientError, Does, Each, gone_anyway, is_moved};
 use crate::types::{BrokerId, TopicId, TopicName, Uuid};
 use crate::wire::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic, ResponseTopic as CreatedOnWire,
@@ -42,8 +42,9 @@ impl Admin {
     pub async fn create_topics(&self, topics: &[NewTopic], validate_only: bool) -> Result<Each<String, CreatedTopic>, ClientError> {
         let request =
             CreateTopicsRequest { topics: topics.iter().map(create_on_wire).collect(), timeout_ms: self.timeout_ms(), validate_only };
-        let (mut response, unsure) =
-            self.to_controller_unsure(&request, |r| r.topics.iter().any(|topic| is_moved(topic.error_code))).await?;
+        let (mut response, unsure) = self
+            .to_controller_unsure(&request, Does::of(validate_only), |r| r.topics.iter().any(|topic| is_moved(topic.error_code)))
+            .await?;
         // Nothing tells whose it is: one that was there before may be quite another.
         for topic in
             response.topics.iter_mut().filter(|topic| unsure && !validate_only && topic.error_code == ErrorCode::TopicAlreadyExists.code())
@@ -69,7 +70,7 @@ impl Admin {
             timeout_ms: self.timeout_ms(),
         };
         let (response, unsure) =
-            self.to_controller_unsure(&request, |r| r.responses.iter().any(|topic| is_moved(topic.error_code))).await?;
+            self.to_controller_unsure(&request, Does::Change, |r| r.responses.iter().any(|topic| is_moved(topic.error_code))).await?;
         let mut each = Vec::new();
         for name in topics {
             let id = known.topic_id(name);
@@ -101,7 +102,9 @@ impl Admin {
         let assignments: Vec<GrowAssignment> = assignment.iter().map(|brokers| GrowAssignment { broker_ids: ids(brokers) }).collect();
         let grown = GrowTopic { name: topic.as_str().to_owned(), count, assignments: (!assignments.is_empty()).then_some(assignments) };
         let request = CreatePartitionsRequest { topics: vec![grown], timeout_ms: self.timeout_ms(), validate_only };
-        let (response, unsure) = self.to_controller_unsure(&request, |r| r.results.iter().any(|topic| is_moved(topic.error_code))).await?;
+        let (response, unsure) = self
+            .to_controller_unsure(&request, Does::of(validate_only), |r| r.results.iter().any(|topic| is_moved(topic.error_code)))
+            .await?;
         let answer = response.results.into_iter().next().ok_or_else(|| unanswered(topic.as_str()))?;
         if unsure && !validate_only && answer.error_code == ErrorCode::InvalidPartitions.code() {
             // It has at least so many, as all brokers will know soon.
