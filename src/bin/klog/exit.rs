@@ -194,7 +194,10 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::Undecided { transactional_id, .. } => {
             failed("undecided").hint(format!("klog txn describe {transactional_id} shows what became of it"))
         }
-        ClientError::Unsure(reason) => of_client(reason, message).hint("look what became of it when the brokers answer again"),
+        ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
+            failed("unreachable").hint("look what became of it when the brokers answer again")
+        }
+        ClientError::Unsure(reason) => of_client(reason, message),
         ClientError::Closed(_) => failed("closed"),
     }
 }

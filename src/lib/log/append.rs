@@ -111,10 +111,10 @@ impl Log {
         self.end_cut(now)?;
         let marker = marker_of(&batch.header, &batch.bytes);
         let origin = if batch.header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
+        if self.producers.ended_with_sequence(&batch.header).is_some_and(|at| self.may_be_aborted(&batch.header, at)) {
+            return Err(AppendError::SequenceAborted { producer_id: batch.header.producer_id, sequence: batch.header.base_sequence });
+        }
         match self.producers.check(&batch.header, marker, origin, self.known_of(batch))? {
-            Verdict::Duplicate(known) if batch.header.attributes.is_transactional() && self.may_be_aborted(&batch.header, known.last) => {
-                return Err(AppendError::SequenceAborted { producer_id: batch.header.producer_id, sequence: batch.header.base_sequence });
-            }
             Verdict::Duplicate(known) => {
                 // Its records have the time of the first append.
                 let append_time = batch.append_time.map(|_| WallMs(known.timestamp));
@@ -137,8 +137,7 @@ impl Log {
     /// an answer to other records: taken for a repetition, as Kafka takes them, those would be committed without being there.
     fn may_be_aborted(&self, batch: &BatchHeader, at: Offset) -> bool {
         let spares = |aborted: Vec<AbortedTxn>| aborted.iter().all(|txn| txn.producer_id != batch.producer_id);
-        let is_forgotten = at < self.first_base() && !self.producers.is_open(batch.producer_id, batch.producer_epoch);
-        is_forgotten || !self.aborted(at, at.next()).is_ok_and(spares)
+        at < self.first_base() || !self.aborted(at, at.next()).is_ok_and(spares)
     }
 
     fn known_of(&self, batch: &ValidBatch) -> Known<'_> {

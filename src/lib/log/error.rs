@@ -64,7 +64,7 @@ pub enum AppendError {
         /// The last one known of it; −1 for none in this epoch.
         last_sequence: i32,
     },
-    /// The batch has the sequences of one that was aborted.
+    /// The batch begins with the sequence of one that was aborted.
     #[error("producer {producer_id}: sequence {sequence} is that of records which were aborted")]
     SequenceAborted {
         /// The producer.

@@ -140,6 +140,14 @@ impl Producers {
             .is_some_and(|producer| producer.find(batch).is_some() || producer.check_sequence(batch).is_ok())
     }
 
+    /// Where a batch stands that began with the sequence of this transactional one, in a transaction that has ended.
+    pub(super) fn ended_with_sequence(&self, batch: &BatchHeader) -> Option<Offset> {
+        let id = batch.attributes.is_transactional().then_some(batch.producer_id)?;
+        let producer = self.entries.get(&id).filter(|producer| producer.epoch == batch.producer_epoch)?;
+        let known = producer.batches.iter().find(|known| 0 <= batch.base_sequence && known.first_sequence() == batch.base_sequence)?;
+        producer.txn_first.is_none_or(|first| known.last < first).then_some(known.last)
+    }
+
     /// Whether a producer has a transaction open here in that epoch.
     pub(super) fn is_open(&self, producer_id: i64, epoch: i16) -> bool {
         self.entries.get(&producer_id).is_some_and(|producer| producer.txn_first.is_some() && producer.epoch == epoch)

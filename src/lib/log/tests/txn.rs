@@ -42,6 +42,8 @@ fn what_was_aborted_stands_for_no_batch_of_the_next_transaction() {
     append(&mut log, &records(0, 2, &[b"open"])).expect("appends");
     let again = [0, 1, 2].map(|sequence| append(&mut log, &records(0, sequence, &[b"new"])));
     assert!(matches!(again, [Ok(0), Err(AppendError::SequenceAborted { sequence: 1, .. }), Ok(4)]), "{again:?}");
+    let longer = append(&mut log, &records(0, 1, &[b"new", b"new"]));
+    assert!(matches!(longer, Err(AppendError::SequenceAborted { .. })), "{longer:?}");
 }
 
 #[test]
@@ -429,4 +431,19 @@ fn no_snapshot_outlives_the_marker_of_a_transaction_that_is_open_in_it() {
     std::fs::write(newest, "").expect("writes");
     let log = open(folder.path(), &config, POWER);
     assert_eq!(log.first_unstable(log.end()), None);
+}
+
+#[test]
+fn what_was_aborted_stands_for_no_batch_when_its_segment_is_gone() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    append(&mut log, &records(0, 0, &[b"old"])).expect("appends");
+    append(&mut log, &marker(0, 0, false, false)).expect("ends");
+    std::fs::write(Kind::Log.path(log.folder(), offset(2)), b"").expect("writes");
+    drop(log);
+    let mut log = open(folder.path(), &config(&[]), DIED);
+    log.advance_start(offset(2)).expect("trims");
+    log.housekeeping(NOW, offset(2), false).expect("works").removal.expect("a segment goes").run().expect("removes");
+    append(&mut log, &records(0, 1, &[b"second"])).expect("appends");
+    assert!(matches!(append(&mut log, &records(0, 0, &[b"first"])), Err(AppendError::SequenceAborted { .. })));
 }
