@@ -470,8 +470,8 @@ impl Groups {
         }
     }
 
-    /// Who waits is told that it failed. Offsets and the ends of groups and transactions stay under way: nothing writes them again, and the next coordinator would
-    /// find in the log what this one took for undone.
+    /// Who waits is told that it failed. Offsets and the ends of groups and transactions stay under way: nothing writes them again, and
+    /// the next coordinator would find in the log what this one took for undone.
     fn late(&mut self, now: Now, append: AppendId, why: AppendFailure, out: &mut Vec<Effect>) {
         let Some(late) = self.appends.get_mut(append) else { return };
         let is_of_dead = |record: &Record| self.groups.get(record.group()).is_some_and(|group| group.phase == Phase::Dead);

@@ -75,8 +75,8 @@ impl Admin {
     }
 
     /// Goes on with a broker that is in touch with the controller: one that is cut off tells how things were, and nothing in its answers shows
-    /// that. Brokers hand the question about the quorum on, so who answers it is in touch, also with a refusal. Where they do not know the
-    /// question, everything stays as it is.
+    /// that. Brokers hand the question about the quorum on, so who answers it is in touch. Where they do not know the question, or refuse
+    /// it to this user, everything stays as it is.
     ///
     /// An error where no broker finds a controller within `default.api.timeout.ms`.
     pub async fn catch_up(&self) -> Result<(), ClientError> {
