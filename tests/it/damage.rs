@@ -596,7 +596,7 @@ fn a_wrong_epoch_sends_no_reader_back() {
 #[test]
 fn a_wrong_offset_deletes_no_segments() {
     // One bit in the last batch of a closed segment, which a start reads again after a crash, or for want of an index.
-    for (byte, has_index) in [(6, true), (0, true), (0, false)] {
+    for (byte, has_index) in [(6, true), (0, true), (6, false), (0, false)] {
         let data = Data::of_segments();
         write_at(&data.file(3, "log"), 2 * 300_073 + byte, &[0x40]);
         // What an interrupted start has noted of a later segment changes nothing.

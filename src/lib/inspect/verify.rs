@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
-use crate::log::{COMPACTING, EPOCH_FILE};
+use crate::log::{EPOCH_FILE, is_exchanging};
+use crate::types::Offset;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,8 +74,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     Ok(verified)
 }
 
-/// The segments that count. One that compaction has put in the place of several gets its index of times last, when those are gone; while that
-/// waits they may stand beside it, and the next start removes them.
+/// The segments that count. One that compaction has put in the place of several may have them beside it, and the next start removes them.
 fn without_replaced(partition: &Partition) -> io::Result<Partition> {
     let (mut segments, mut last) = (Vec::new(), None);
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -82,8 +82,8 @@ fn without_replaced(partition: &Partition) -> io::Result<Partition> {
             continue;
         }
         segments.push(segment.clone());
-        let waiting = partition.folder.join(COMPACTING).join(format!("{:020}.timeindex", segment.base));
-        if let Some(next) = partition.segments.get(at + 1).filter(|_| waiting.exists()) {
+        let covers = Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.folder, base));
+        if let Some(next) = partition.segments.get(at + 1).filter(|_| covers) {
             scan_before(&segment.path, Some(next.base), |piece| {
                 if let Piece::Batch(batch) = piece {
                     last = Some(batch.header().last_offset());
@@ -276,7 +276,7 @@ mod tests {
         let mut found = Vec::new();
         crate::log::tests::sound::each(|_, folder| {
             let partitions = super::super::partitions(folder).expect("reads");
-            let _ = fs::remove_dir_all(partitions[0].folder.join(COMPACTING));
+            let _ = fs::remove_dir_all(partitions[0].folder.join(crate::log::COMPACTING));
             found.extend(verify(&partitions[0]).expect("reads").problems);
         });
         assert!(found.iter().any(|problem| problem.what.contains("belongs into the next segment")), "{found:?}");

@@ -244,6 +244,11 @@ impl CompactJob {
     }
 }
 
+/// Whether compaction has written a segment that begins at `base` for the log in `folder`, and has not taken the last step of putting it in place.
+pub fn is_exchanging(folder: &Path, base: Offset) -> bool {
+    Kind::TimeIndex.path(&folder.join(COMPACTING), base).exists()
+}
+
 impl Compacted {
     /// What puts the new segment in place, in order: see the top of this file.
     pub(super) fn steps(&self, folder: &Path) -> Vec<Step> {

@@ -35,7 +35,7 @@ use crate::wire::records;
 
 pub use append::{Appended, EPOCH_FILE};
 pub use clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
-pub use compact::{COMPACTING, CompactJob, Compacted};
+pub use compact::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub use error::{AppendError, LogError, ReadError};
 pub use flush::{FlushJob, FlushedTo};
 pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown, partition_of};

@@ -107,12 +107,13 @@ impl Listing {
 
     /// See [`gaps_end`].
     fn gaps_end(&self, folder: &Path, base: Offset) -> Option<Offset> {
-        self.next(base).filter(|(_, bytes_len)| 0 < *bytes_len && self.is_indexed(folder, base)).map(|(next, _)| next)
+        let may_cover = || self.gapless_from.is_none_or(|from| base < from) && !self.is_indexed(folder, base);
+        self.next(base).filter(|(_, bytes_len)| 0 < *bytes_len && !may_cover()).map(|(next, _)| next)
     }
 }
 
 /// The offset that no batch behind a gap may reach in the segment of `folder` that begins at `base`: that of the next segment. `None` where one
-/// may, for a compaction or a roll was interrupted there, and where the folder cannot be read. Changes nothing.
+/// may, for a compaction or a roll can have been interrupted there, and where the folder cannot be read. Changes nothing.
 pub fn gaps_end(folder: &Path, base: Offset) -> Option<Offset> {
     read_listing(folder).ok()?.gaps_end(folder, base)
 }
