@@ -71,8 +71,7 @@ impl Group {
         turn.timers.disarm(&self.id, Timer::Join, &mut self.join_timer);
         turn.timers.disarm(&self.id, Timer::Sync, &mut self.sync_timer);
         if self.members.count() != 0 || !self.promised.is_empty() {
-            turn.timers.forget(&self.id);
-            self.rewrite_timer = None;
+            self.forget_timers(turn);
         }
         // A group that only held offsets has no record of its own.
         if self.protocol_type.is_some() {
@@ -89,6 +88,12 @@ impl Group {
         Ok(())
     }
 
+    /// Drops every deadline. Those that members keep go with the members.
+    fn forget_timers(&mut self, turn: &mut Turn<'_>) {
+        turn.timers.forget(&self.id);
+        (self.join_timer, self.sync_timer, self.rewrite_timer) = (None, None, None);
+    }
+
     /// Drops all that is of one protocol; offsets and what stands in the log stay.
     fn become_blank(&mut self, consumers: Option<Box<Consumers>>) {
         self.phase = Phase::Empty;
@@ -99,7 +104,6 @@ impl Group {
         self.promised.clear();
         self.expected.clear();
         self.unsynced.clear();
-        (self.join_timer, self.sync_timer) = (None, None);
         self.subscribed = Subscribed::default();
         self.consumers = consumers;
     }
@@ -142,8 +146,7 @@ impl Group {
     /// Makes it a classic group again, which rebalances at once.
     pub(super) fn downgrade(&mut self, turn: &mut Turn<'_>, mut records: Vec<Record>) {
         let Some(consumers) = self.consumers.take() else { return };
-        turn.timers.forget(&self.id);
-        self.rewrite_timer = None;
+        self.forget_timers(turn);
         self.become_blank(None);
         self.generation = consumers.epoch;
         self.protocol_type = Some(CONSUMER.into());
