@@ -480,3 +480,24 @@ fn a_change_without_an_answer_is_not_said_to_have_failed() {
         held.recv_timeout(LONG).unwrap();
     }
 }
+
+#[test]
+fn nor_is_a_change_of_a_group_a_broker_or_a_transaction() {
+    for (api, words) in [
+        (ApiKey::OffsetCommit, "group reset g --to earliest -y"),
+        (ApiKey::OffsetDelete, "group forget g t -y"),
+        (ApiKey::DeleteGroups, "group delete g -y"),
+        (ApiKey::IncrementalAlterConfigs, "config set --broker 1 log.retention.ms=1000000"),
+        (ApiKey::InitProducerId, "txn abort id -y"),
+    ] {
+        let watched = Watched::start();
+        ok(&watched.node, &["produce", "t"], b"x\n");
+        check(&watched.node, &["consume", "t", "-g", "g", "-c", "1"], "x\n");
+        let (writer, input) = crate::cli_txn::writer(&watched.node, "t", "id");
+        let _held = watched.holds(api);
+        let (code, said) = through(&watched, &format!("{words} -X default.api.timeout.ms=2000 -X request.timeout.ms=2000"), b"");
+        assert!(code == Some(1) && said.contains("may have been made"), "{words}: {said}");
+        drop(input);
+        crate::cli_txn::ended(writer);
+    }
+}

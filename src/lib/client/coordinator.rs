@@ -116,7 +116,24 @@ impl Client {
         self.at_coordinator_unsure(of, cap, request, code, retried, &AtomicBool::new(false)).await
     }
 
-    /// The same. `unsure` is set where a connection had the request and no final answer came to that try: the coordinator may have done what
+    /// The same for a change, whose failure says where it may have been made. Tells, too, whether an earlier try had no final answer: that one may
+    /// have done what this one is refused for.
+    pub(crate) async fn change_at_coordinator<R: Request>(
+        &self,
+        of: &Coordinated,
+        cap: i16,
+        request: &R,
+        code: impl Fn(&R::Response) -> i16,
+        retried: fn(ErrorCode) -> bool,
+    ) -> Result<(R::Response, bool), ClientError> {
+        let unsure = AtomicBool::new(false);
+        match self.at_coordinator_unsure(of, cap, request, code, retried, &unsure).await {
+            Ok(response) => Ok((response, unsure.into_inner())),
+            Err(error) => Err(error.of_change(unsure.into_inner())),
+        }
+    }
+
+    /// [`Client::at_coordinator_of`], and `unsure` is set where a connection had the request and no final answer came to that try: the coordinator may have done what
     /// it says, whatever becomes of later ones.
     pub(crate) async fn at_coordinator_unsure<R: Request>(
         &self,

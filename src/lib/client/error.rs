@@ -265,9 +265,9 @@ impl ClientError {
         if let ClientError::Broker { code, .. } = self.reason() { Some(*code) } else { None }
     }
 
-    /// As the end of a request for a change that has left. What is not retriable is a final answer.
-    pub(crate) fn unsure(self) -> ClientError {
-        if self.is_retriable() { ClientError::Unsure(Box::new(self)) } else { self }
+    /// As the end of a request for a change, which has or has not left. What is not retriable is a final answer.
+    pub(crate) fn of_change(self, has_left: bool) -> ClientError {
+        if has_left && self.is_retriable() { ClientError::Unsure(Box::new(self)) } else { self }
     }
 
     fn reason(&self) -> &ClientError {

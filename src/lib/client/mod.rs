@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -380,12 +380,17 @@ impl Client {
         self.connection(Target::Broker(broker), Lane::General).await?.call(request).await
     }
 
-    /// Sends to the controller, or to any broker where none is known.
-    pub(crate) async fn call_controller<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
-        match self.cluster().controller {
-            Some(controller) => self.call(controller, request).await,
-            None => self.call_any(request).await,
-        }
+    /// The same, and `has_left` is set once a connection has the request.
+    pub(crate) async fn call_noting<R: Request>(
+        &self,
+        broker: BrokerId,
+        request: &R,
+        has_left: &AtomicBool,
+    ) -> Result<R::Response, ClientError> {
+        let connection = self.connection(Target::Broker(broker), Lane::General).await?;
+        let pending = connection.submit(i16::MAX, request, Vec::new()).await?;
+        has_left.store(true, Ordering::Relaxed);
+        connection.answer(pending).await
     }
 
     /// An open connection, made now where there is none. After failures it waits a growing time before it tries again.

@@ -1,5 +1,7 @@
 //! Settings of topics, brokers and groups: read and change.
 
+use std::sync::atomic::AtomicBool;
+
 use super::{Admin, ClientError, Does, Each};
 use crate::types::BrokerId;
 use crate::wire::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource, ResponseConfig};
@@ -198,7 +200,11 @@ impl Admin {
             validate_only,
         };
         let response = match resource.home() {
-            Some(broker) => self.client.retry("IncrementalAlterConfigs", || self.client.call(broker, &request)).await?,
+            Some(broker) => {
+                let has_left = AtomicBool::new(false);
+                let answered = self.client.retry("IncrementalAlterConfigs", || self.client.call_noting(broker, &request, &has_left)).await;
+                answered.map_err(|error| error.of_change(!validate_only && has_left.into_inner()))?
+            }
             None => {
                 self.to_controller(&request, Does::of(validate_only), |r| {
                     r.responses.iter().any(|answer| super::is_moved(answer.error_code))

@@ -1,7 +1,6 @@
 //! Consumer groups: who is in them and where they are.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
@@ -254,7 +253,8 @@ impl Client {
             None if offsets.iter().all(|(tp, _)| ids.contains_key(tp)) => i16::MAX,
             None => NAMES_MAX,
         };
-        let response = self.at_coordinator_of(&Coordinated::Group(group.to_owned()), version_max, &request, code, is_elsewhere).await?;
+        let (response, _) =
+            self.change_at_coordinator(&Coordinated::Group(group.to_owned()), version_max, &request, code, is_elsewhere).await?;
         let mut answers = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
@@ -449,10 +449,10 @@ impl Admin {
             let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| {
                 r.results.first().map_or(ErrorCode::UnknownServerError.code(), |g| g.error_code)
             };
-            let (of, unsure) = (Coordinated::Group(group.clone()), AtomicBool::new(false));
-            let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
-            let done = done.and_then(|response| ClientError::check(|| subject(group), code(&response), None));
-            (group.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::GroupIdNotFound))
+            let answered =
+                self.client.change_at_coordinator(&Coordinated::Group(group.clone()), i16::MAX, &request, code, is_elsewhere).await;
+            let checked = |response| ClientError::check(|| subject(group), code(&response), None);
+            (group.clone(), answered.and_then(|(response, unsure)| gone_anyway(checked(response), unsure, ErrorCode::GroupIdNotFound)))
         };
         Ok(together(groups.iter().map(delete)).await)
     }
@@ -465,7 +465,8 @@ impl Admin {
             partitions: partitions.into_iter().map(|(partition_index, ())| ForgetPartition { partition_index }).collect(),
         };
         let request = OffsetDeleteRequest { group_id: group.to_owned(), topics: by_topic(&items).into_iter().map(topic).collect() };
-        let response = self.client.at_coordinator(group, &request, |r| r.error_code).await?;
+        let of = Coordinated::Group(group.to_owned());
+        let (response, _) = self.client.change_at_coordinator(&of, i16::MAX, &request, |r| r.error_code, is_elsewhere).await?;
         ClientError::check(|| subject(group), response.error_code, None)?;
         let mut answers = BTreeMap::new();
         for topic in &response.topics {
@@ -483,7 +484,7 @@ impl Admin {
 
     /// Puts members out of a group: all partitions of theirs go to others. They may come back.
     pub async fn remove_members(&self, group: &str, members: &[GroupMember], reason: &str) -> Result<Each<String, ()>, ClientError> {
-        let mut each = Vec::new();
+        let (of, mut each) = (Coordinated::Group(group.to_owned()), Vec::new());
         for member in members {
             let out = RequestMember {
                 member_id: member.id.clone(),
@@ -495,11 +496,10 @@ impl Admin {
                 Some(member) if r.error_code == 0 => member.error_code,
                 Some(_) | None => r.error_code,
             };
-            let (of, unsure) = (Coordinated::Group(group.to_owned()), AtomicBool::new(false));
-            let done = self.client.at_coordinator_unsure(&of, i16::MAX, &request, code, is_elsewhere, &unsure).await;
-            let subject = || format!("{}, member '{}'", subject(group), member.id);
-            let done = done.and_then(|response| ClientError::check(subject, code(&response), None));
-            each.push((member.id.clone(), gone_anyway(done, unsure.into_inner(), ErrorCode::UnknownMemberId)));
+            let answered = self.client.change_at_coordinator(&of, i16::MAX, &request, code, is_elsewhere).await;
+            let checked = |response| ClientError::check(|| format!("{of}, member '{}'", member.id), code(&response), None);
+            let done = answered.and_then(|(response, unsure)| gone_anyway(checked(response), unsure, ErrorCode::UnknownMemberId));
+            each.push((member.id.clone(), done));
         }
         Ok(each)
     }

@@ -126,11 +126,16 @@ impl Admin {
     ) -> Result<(R::Response, bool), ClientError> {
         let unsure = AtomicBool::new(false);
         let once = async || {
-            // Time may run out amid the call.
-            let was_unsure = unsure.swap(true, Ordering::Relaxed);
-            let called = self.client.call_controller(request).await;
-            if let Some(error) = called.as_ref().err().filter(|error| error.is_retriable()) {
-                unsure.store(was_unsure || !error.is_connecting(), Ordering::Relaxed);
+            let was_unsure = unsure.load(Ordering::Relaxed);
+            let called = match self.client.cluster().controller {
+                Some(controller) => self.client.call_noting(controller, request, &unsure).await,
+                None => {
+                    // Several may be tried, and any of them may pass it on.
+                    unsure.store(true, Ordering::Relaxed);
+                    self.client.call_any(request).await
+                }
+            };
+            if called.as_ref().is_err_and(ClientError::is_retriable) {
                 // The controller that we know may be gone, and another in its place.
                 self.client.ask_metadata(Topics::None, false).await?;
             }
@@ -143,7 +148,7 @@ impl Admin {
             Ok((response, was_unsure))
         };
         let answered = self.client.retry(R::KEY.name(), once).await;
-        answered.map_err(|error| if does == Does::Change && unsure.into_inner() { error.unsure() } else { error })
+        answered.map_err(|error| error.of_change(does == Does::Change && unsure.into_inner()))
     }
 }
 

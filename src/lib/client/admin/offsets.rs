@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
-use super::{Admin, ClientError, Each, by_topic};
+use super::{Admin, ClientError, Does, Each, by_topic};
 use crate::client::{Cluster, Isolation, Lane, Target, Topics};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 use crate::wire::api::k02_list_offsets::{
@@ -103,7 +103,7 @@ impl Admin {
             }
             answers
         };
-        let mut each = self.at_leaders(asked, build, read).await?;
+        let mut each = self.at_leaders(asked, Does::Look, build, read).await?;
         let newest = asked.iter().filter(|(_, spec)| *spec == OffsetSpec::MaxTimestamp).map(|(tp, _)| tp).collect();
         self.refuse_newest(&newest, &mut each).await;
         Ok(each)
@@ -156,8 +156,7 @@ impl Admin {
             answers
         };
         // A leader that took the request has moved its own start, and may lead again.
-        let each = self.at_leaders(asked, build, read).await.map_err(ClientError::unsure)?;
-        Ok(each.into_iter().map(|(tp, start)| (tp, start.map_err(ClientError::unsure))).collect())
+        self.at_leaders(asked, Does::Change, build, read).await
     }
 
     /// For each epoch, the largest one that is not newer and where it ends; `None` where the leader knows no such epoch.
@@ -187,7 +186,7 @@ impl Admin {
             }
             answers
         };
-        self.at_leaders(asked, build, read).await
+        self.at_leaders(asked, Does::Look, build, read).await
     }
 
     /// Asks each partition's leader, all of them at once, again after retriable errors until patience is over. A missing topic or
@@ -196,6 +195,7 @@ impl Admin {
     pub(super) async fn at_leaders<R: Request<Response: Send> + Send + Sync + 'static, T, A: Clone + Send + 'static>(
         &self,
         asked: &[(TopicPartition, A)],
+        does: Does,
         build: impl Fn(&[(TopicPartition, A)]) -> R,
         read: impl Fn(R::Response) -> Answers<T>,
     ) -> Result<Each<TopicPartition, T>, ClientError> {
@@ -207,11 +207,13 @@ impl Admin {
         let started = std::time::Instant::now();
         // Why there is no answer yet. What went wrong before says more than that there was no time for another try.
         let mut failed: BTreeMap<TopicPartition, ClientError> = BTreeMap::new();
+        // Those whose leader may have had a request for a change.
+        let mut unsure = BTreeSet::new();
         for attempt in 0.. {
             let known = names.iter().all(|name| self.client.cluster().topics.contains_key(name));
             let fresh = 0 < attempt || !known;
             if fresh {
-                self.client.metadata(Topics::Named(&names)).await?;
+                self.client.metadata(Topics::Named(&names)).await.map_err(|error| error.of_change(!unsure.is_empty()))?;
             }
             let patience = self.patience.saturating_sub(started.elapsed());
             let mut asked = JoinSet::new();
@@ -222,6 +224,9 @@ impl Admin {
             while let Some(answered) = asked.join_next().await {
                 // Whoever was asked by a task that broke stays without an answer, and is told so in the end.
                 let Ok((items, answer)) = answered else { continue };
+                if does == Does::Change && !answer.as_ref().is_err_and(ClientError::is_connecting) {
+                    unsure.extend(items.iter().map(|(tp, _)| tp.clone()));
+                }
                 match answer {
                     Err(error) if !error.is_retriable() => return Err(error),
                     Err(error @ ClientError::Timeout { .. }) => items.into_iter().for_each(|(tp, _)| {
@@ -243,7 +248,8 @@ impl Admin {
             }
             let wait = crate::client::backoff(config.retry_backoff, config.retry_backoff_max, attempt);
             if left.is_empty() || self.patience <= started.elapsed() + wait {
-                done.extend(failed.into_iter().filter(|(tp, _)| left.contains_key(tp)).map(|(tp, error)| (tp, Err(error))));
+                let failed = failed.into_iter().filter(|(tp, _)| left.contains_key(tp));
+                done.extend(failed.map(|(tp, error)| (tp.clone(), Err(error.of_change(unsure.contains(&tp))))));
                 break;
             }
             tokio::time::sleep(wait).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Each, Unheard, by_topic};
+use super::{Admin, ClientError, Does, Each, Unheard, by_topic};
 use crate::client::coordinator::Coordinated;
 use crate::client::error::is_retriable;
 use crate::client::internal::TRANSACTIONS_TOPIC;
@@ -170,7 +170,7 @@ impl Admin {
             }
             answers
         };
-        self.at_leaders(&asked, build, read).await
+        self.at_leaders(&asked, Does::Look, build, read).await
     }
 
     /// Ends the open transaction of a transactional id by taking the id away from its producer, which is fenced.
@@ -179,7 +179,7 @@ impl Admin {
         // Whoever takes the id next says its own timeout; this one counts for nobody.
         let request =
             InitProducerIdRequest { transactional_id: Some(id.to_owned()), transaction_timeout_ms: 1, ..InitProducerIdRequest::default() };
-        let response = self.client.at_coordinator_of(&of, i16::MAX, &request, |r| r.error_code, is_retriable).await?;
+        let (response, _) = self.client.change_at_coordinator(&of, i16::MAX, &request, |r| r.error_code, is_retriable).await?;
         ClientError::check(|| of.to_string(), response.error_code, None)
     }
 
@@ -201,7 +201,7 @@ impl Admin {
             let codes = topics.flat_map(|topic| topic.partitions).map(|partition| partition.error_code);
             codes.map(|code| (tp.clone(), ClientError::check(|| tp.to_string(), code, None))).collect()
         };
-        let done = self.at_leaders(&[(tp.clone(), ())], build, read).await?;
+        let done = self.at_leaders(&[(tp.clone(), ())], Does::Change, build, read).await?;
         done.into_iter().try_for_each(|(_, done)| done)
     }
 }
