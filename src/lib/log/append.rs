@@ -133,6 +133,11 @@ impl Log {
         Ok(Appended { first, last, append_time: batch.append_time, duplicate: false })
     }
 
+    /// Whether it knows a batch's producer, and the batch is that one's next, or one of its last. What was aborted does not count.
+    pub fn has_all_before(&self, batch: &BatchHeader) -> bool {
+        self.producers.has_all_before(batch) && !self.producers.ended_last(batch).is_some_and(|at| self.may_be_aborted(batch, at))
+    }
+
     /// Whether the record of that batch's producer at `at` is not known to count. librdkafka gives the sequences of what it has aborted without
     /// an answer to other records: taken for a repetition, as Kafka takes them, those would be committed without being there.
     fn may_be_aborted(&self, batch: &BatchHeader, at: Offset) -> bool {

@@ -222,11 +222,6 @@ impl Log {
         self.producers.views()
     }
 
-    /// Whether it knows a batch's producer, and the batch is that one's next, or one of its last.
-    pub fn has_all_before(&self, batch: &records::BatchHeader) -> bool {
-        self.producers.has_all_before(batch)
-    }
-
     /// The newest leader epoch that wrote here.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()

@@ -142,10 +142,21 @@ impl Producers {
 
     /// Where a batch stands that began with the sequence of this transactional one, in a transaction that has ended.
     pub(super) fn ended_with_sequence(&self, batch: &BatchHeader) -> Option<Offset> {
-        let id = batch.attributes.is_transactional().then_some(batch.producer_id)?;
-        let producer = self.entries.get(&id).filter(|producer| producer.epoch == batch.producer_epoch)?;
+        let producer = self.in_transactions(batch)?;
         let known = producer.batches.iter().find(|known| 0 <= batch.base_sequence && known.first_sequence() == batch.base_sequence)?;
         producer.txn_first.is_none_or(|first| known.last < first).then_some(known.last)
+    }
+
+    /// Where the last batch of this transactional one's producer stands, if its transaction has ended.
+    pub(super) fn ended_last(&self, batch: &BatchHeader) -> Option<Offset> {
+        let producer = self.in_transactions(batch).filter(|producer| producer.txn_first.is_none())?;
+        producer.batches.back().map(|known| known.last)
+    }
+
+    /// The producer of a transactional batch, if it is known in that epoch.
+    fn in_transactions(&self, batch: &BatchHeader) -> Option<&Producer> {
+        let id = batch.attributes.is_transactional().then_some(batch.producer_id)?;
+        self.entries.get(&id).filter(|producer| producer.epoch == batch.producer_epoch)
     }
 
     /// Whether a producer has a transaction open here in that epoch.

@@ -31,6 +31,20 @@ fn append(log: &mut Log, batch: &ValidBatch) -> Result<i64, AppendError> {
     log.append_as_leader(batch, epoch(0), NOW).map(|appended| appended.first.get())
 }
 
+/// librdkafka takes a batch for stored once a later one is.
+#[test]
+fn what_was_aborted_stands_for_no_batch_that_was_refused() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for (sequence, commits) in [(0, true), (1, false), (2, true)] {
+        let next = records(0, sequence + 1, &[b"next"]).header;
+        append(&mut log, &records(0, sequence, &[b"old"])).expect("appends");
+        assert!(log.has_all_before(&next));
+        append(&mut log, &marker(0, 0, commits, false)).expect("ends");
+        assert_eq!(log.has_all_before(&next), commits);
+    }
+}
+
 #[test]
 fn what_was_aborted_stands_for_no_batch_of_the_next_transaction() {
     let folder = tempfile::tempdir().expect("a folder");
