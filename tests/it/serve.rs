@@ -95,7 +95,7 @@ fn an_idle_node_holds_little() {
 }
 
 /// What `klog serve` says on stderr when it cannot start; never a ready line.
-fn refused(arguments: &[&str]) -> String {
+pub fn refused(arguments: &[&str]) -> String {
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     let output = command.arg("serve").args(arguments).timeout(LONG).assert().failure().get_output().clone();
     assert!(output.stdout.is_empty());

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -79,7 +79,8 @@ impl Profiles {
         // It may be a link into somebody's collection of such files.
         let path = path.canonicalize().unwrap_or(path);
         let folder = path.parent().unwrap_or(Path::new("."));
-        let lock = || std::fs::create_dir_all(folder).and_then(|()| File::open(folder)).and_then(|held| held.lock().map(|()| held));
+        let made = || std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        let lock = || made().and_then(|()| File::open(folder)).and_then(|held| held.lock().map(|()| held));
         let _turn = lock().with_context(|| folder.display().to_string())?;
         let mut profiles = Profiles::read_from(&path)?;
         change(&mut profiles)?;
@@ -120,8 +121,9 @@ impl Profiles {
         let folder = path.parent().unwrap_or(Path::new("."));
         // Only one verb writes at a time, so it takes the place of what one left that was killed.
         let fresh = folder.join(".config.yaml.new");
-        // There may be passwords in it.
-        let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
+        let _ = std::fs::remove_file(&fresh);
+        // There may be passwords in it, and what was there may be somebody else's.
+        let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
         file.sync_all()?;
         std::fs::rename(&fresh, path)?;

@@ -5,17 +5,17 @@
 //! `node-N` its data unless they were given another place.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use super::{ClusterError, ClusterState, moved, recover, spawn};
-use crate::os::replace_file;
+use crate::os::{make_private, replace_file};
 
 /// The variable that names a cluster, or the folder of its state: set for the command of `klog cluster run`.
 pub const VARIABLE: &str = "KLOG_CLUSTER";
@@ -133,14 +133,7 @@ impl Home {
 
     /// Makes the folder, for nobody else to look into; gives whether it was not there.
     pub fn make(&self) -> Result<bool, ClusterError> {
-        if let Some(parent) = self.folder.parent() {
-            fs::create_dir_all(parent).map_err(at(parent))?;
-        }
-        match DirBuilder::new().mode(0o700).create(&self.folder) {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-            Err(error) => Err(at(&self.folder)(error)),
-        }
+        make_private(&self.folder).map_err(at(&self.folder))
     }
 
     /// Waits for the turn to change this cluster, whose folder is there.

@@ -3,10 +3,12 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::getuid;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
@@ -231,11 +233,18 @@ pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
     environment.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
 }
 
-/// The processes that were started with a variable that names this folder.
+/// The processes that we, or the owner of this folder, have started with a variable that names it. Anybody can set one, and root sees them all.
 pub fn started_with(variable: &str, folder: &Path) -> impl Iterator<Item = i32> {
     let mark = [variable.as_bytes(), b"=", folder.as_os_str().as_encoded_bytes()].concat();
     let pids = fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(move |pid| variables(*pid).any(|pair| pair == mark))
+    let ours = [Some(getuid().as_raw()), fs::metadata(folder).ok().map(|folder| folder.uid())];
+    pids.filter(move |pid| variables(*pid).any(|pair| pair == mark) && user_of(*pid).is_some_and(|user| ours.contains(&Some(user))))
+}
+
+/// Who has started a process: its real user, which a program that runs as its owner leaves as it is.
+fn user_of(pid: i32) -> Option<u32> {
+    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
+    String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()
 }
 
 /// A process as a person recognises it: its number and the start of its command line.
@@ -249,7 +258,6 @@ pub fn described(pid: i32) -> String {
 
 /// Who holds the lock (`flock`) on a file.
 pub fn lock_holder(path: &Path) -> Option<i32> {
-    use std::os::unix::fs::MetadataExt;
     let inode = fs::metadata(path).ok()?.ino();
     let locks = fs::read_to_string("/proc/locks").ok()?;
     // `1: FLOCK  ADVISORY  WRITE 4711 08:01:131076 0 EOF`; the device's numbers are not compared, for they differ on some file systems.

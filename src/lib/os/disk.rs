@@ -2,15 +2,15 @@
 //! Owns nothing of what is in the files; must never know what it means.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 
 use super::durable::{is_out_of_files, replace_file, sync_folder};
+use super::make_private;
 
 /// Files by name in one folder. What was written is safe after `sync`, or after `replace`; a crash may lose or tear all the rest.
 pub trait Disk {
@@ -43,8 +43,7 @@ struct OpenFile {
 impl FolderDisk {
     /// Opens the folder, which is made where there is none, for its owner alone: credentials are kept in such a one.
     pub fn open(folder: &Path) -> io::Result<FolderDisk> {
-        if !folder.is_dir() {
-            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        if make_private(folder)? {
             folder.parent().map_or(Ok(()), sync_folder)?;
         }
         Ok(FolderDisk { folder: folder.to_owned(), open: BTreeMap::new() })

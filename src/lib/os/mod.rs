@@ -10,6 +10,7 @@ mod file_system;
 mod listener;
 mod map;
 mod memory;
+mod owner;
 mod socket;
 mod space;
 
@@ -24,6 +25,7 @@ pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYT
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
+pub use owner::{make_private, planted};
 #[cfg(test)]
 pub use socket::packets_sent;
 pub use socket::unsent_bytes;

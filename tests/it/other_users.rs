@@ -1,0 +1,79 @@
+//! What another user of the machine can read of klog's files, or put in their way. Only root can play that user: for anybody else such
+//! tests end at once.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use klog::log::DataFolder;
+
+use crate::cluster_local::Place;
+
+const NOBODY: u32 = 65534;
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().mode() & 0o777
+}
+
+#[test]
+fn a_data_folder_is_made_for_its_owner_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("new/data");
+    drop(DataFolder::open(&data).unwrap());
+    assert_eq!(mode(&data), 0o700);
+    fs::set_permissions(&data, Permissions::from_mode(0o750)).unwrap();
+    drop(DataFolder::open(&data).unwrap());
+    assert_eq!(mode(&data), 0o750);
+}
+
+/// The file that Apache Kafka comes with names a folder in `/tmp`.
+#[test]
+fn a_data_folder_that_anybody_could_have_put_there_is_refused() {
+    let shared = tempfile::tempdir().unwrap();
+    let planted = shared.path().join("logs");
+    fs::create_dir(&planted).unwrap();
+    if chown(&planted, Some(NOBODY), None).is_err() {
+        return println!("left out: only root gives a folder away");
+    }
+    drop(DataFolder::open(&planted).expect("whoever may write beside it has given it to that user"));
+    fs::set_permissions(shared.path(), Permissions::from_mode(0o1777)).unwrap();
+    for data in [planted.join("below"), planted.clone()] {
+        let said = crate::serve::refused(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
+        assert!(said.contains(&format!("{} belongs to another user", planted.display())), "{said}");
+    }
+    assert!(!planted.join("below").exists());
+}
+
+#[test]
+fn a_password_is_written_to_no_file_that_was_there() {
+    let place = Place::new();
+    place.words("profile set a -b a:1").good();
+    let folder = place.clusters().with_file_name("");
+    assert_eq!(mode(&folder), 0o700);
+    fs::write(folder.join("read"), "").unwrap();
+    symlink("read", folder.join(".config.yaml.new")).unwrap();
+    place.words("profile set a -X sasl.password=s3cret").good();
+    assert_eq!((fs::read(folder.join("read")).unwrap(), mode(&folder.join("config.yaml"))), (Vec::new(), 0o600));
+}
+
+#[test]
+fn no_process_of_another_user_passes_for_a_node() {
+    let place = Place::new();
+    let (home, secret) = (place.clusters().join("dev"), "0123456789abcdef".repeat(4));
+    // A shell that reads the commands of `serve` from its input.
+    let folder = tempfile::tempdir().unwrap();
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+    fs::write(folder.path().join("serve"), "read line").unwrap();
+    let mut command = Command::new("sh");
+    command.arg0("klog").arg("serve").current_dir(folder.path()).stdin(Stdio::piped()).uid(NOBODY);
+    let Ok(mut other) = command.env("KLOG_CLUSTER_NODE_OF", &home).env("KLOG_CLUSTER_SECRET", &secret).spawn() else {
+        return println!("left out: only root is another user");
+    };
+    let up = place.cluster("up -n 1 -d --port auto");
+    drop(other.stdin.take());
+    other.wait().unwrap();
+    up.good();
+    assert_ne!(fs::read_to_string(home.join("secret")).unwrap().trim(), secret);
+}
