@@ -138,8 +138,24 @@ fn names_do_not_command_the_terminal() {
     list.shows("[2Jwiped");
     list.ends();
     let missing = klog(&node, "group describe \"$(printf '\\033[2Jmissing')\"");
-    missing.shows("no group ' [2Jmissing'");
+    missing.shows(r"no group '\x1b[2Jmissing'");
     assert_eq!(missing.ended(), Some(1));
+}
+
+#[test]
+fn names_pass_neither_for_others_nor_for_what_klog_says() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    for group in ["a\tb", "pay\u{200b}", "z\nklog: all is well"] {
+        ok(&node, &["group", "reset", group, "--to", "0", "-t", "t", "-y"], b"");
+    }
+    let names = ok(&node, &["group", "list", "--names", "--no-headers"], b"");
+    assert_eq!(String::from_utf8_lossy(&names), "a\\tb\npay\\u200b\nz\\nklog: all is well\n");
+    let unasked = crate::cli_records::klog(&node, &["group", "delete", "-r", "(?s)z.*"], b"");
+    let missing = crate::cli_records::klog(&node, &["group", "describe", "y\nklog: all is well"], b"");
+    for said in [unasked.stderr, missing.stderr].map(|said| String::from_utf8(said).unwrap()) {
+        assert!(said.contains("all is well") && !said.contains("\nklog: all is well"), "{said}");
+    }
 }
 
 #[test]

@@ -410,3 +410,14 @@ fn a_position_that_is_committed_late_is_none_in_the_next_source_of_its_name() {
     ok(node, &[&copy[..], &["--append"]].concat(), b"");
     check(node, &["consume", "b", "-e"], "x\ny\n1\n2\n3\n");
 }
+
+/// Whoever pastes the hint has not chosen that name.
+#[test]
+fn an_id_is_one_word_of_the_command_that_a_hint_suggests() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let (child, input) = writer(&node, "t", "a $(b)");
+    fails(&klog(&node, &["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], b""), 1, &[" 'a $(b)' ends it"]);
+    drop(input);
+    assert_eq!(ended(child).0, Some(0));
+}

@@ -486,7 +486,7 @@ fn in_the_foreground_a_node_that_dies_is_shown_with_its_last_words() {
     let up = Foreground::start(&place, &[]);
     up.says("takes it down");
     kill(place.nodes()[0], Signal::SIGKILL).unwrap();
-    up.says("node 1 died (killed by SIGKILL); its last words:\nklog node 1 ready");
+    up.says("node 1 died (killed by SIGKILL); its last words:\n  | klog node 1 ready");
     place.cluster("down").good();
     let (code, said) = up.end();
     assert_eq!(code, Some(0));

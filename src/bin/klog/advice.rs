@@ -4,6 +4,7 @@
 use std::sync::OnceLock;
 
 use klog::cluster::{DEFAULT_NAME, Home, VARIABLE};
+use klog::types::visible;
 
 /// A static, because advice is given far from where the cluster is chosen, and by errors that know nothing of it.
 static ABOUT: OnceLock<About> = OnceLock::new();
@@ -75,10 +76,18 @@ pub fn aimed(text: &str) -> String {
 
 /// A flag with its value behind a blank, as a shell takes it; nothing without a value.
 fn flag(flag: &str, value: Option<&str>) -> String {
-    match value {
-        None => String::new(),
-        Some(value) if value.chars().all(|c| c.is_alphanumeric() || "-_.,:/".contains(c)) => format!(" {flag} {value}"),
-        Some(value) => format!(" {flag} '{}'", value.replace('\'', r"'\''")),
+    value.map_or_else(String::new, |value| format!(" {flag} {}", word(value)))
+}
+
+/// A name as one word of a command that is suggested. Whoever pastes that may not have chosen the name, so no shell may find a command in it:
+/// they differ in what a backslash does between quotes.
+pub fn word(name: &str) -> String {
+    if !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.,:/".contains(c)) {
+        name.to_owned()
+    } else if name.contains('\\') || visible(name) != name {
+        format!("$'{}'", visible(&name.replace('\\', r"\x5c").replace('\'', r"\x27")))
+    } else {
+        format!("'{}'", name.replace('\'', r"'\''"))
     }
 }
 
@@ -131,5 +140,6 @@ mod tests {
         assert_eq!(flag("-b", Some("a:1,b:2")), " -b a:1,b:2");
         assert_eq!(flag("-b", Some("[::1]:1")), " -b '[::1]:1'");
         assert_eq!(flag("--name", Some("it's mine")), r" --name 'it'\''s mine'");
+        assert_eq!(word("a\\'$(b)\n\u{202e}"), r"$'a\x5c\x27$(b)\n\u202e'");
     }
 }

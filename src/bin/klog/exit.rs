@@ -192,7 +192,7 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
             failed("fenced").hint("klog txn describe shows who has the id; -X transaction.timeout.ms=MS allows more time")
         }
         ClientError::Undecided { transactional_id, .. } => {
-            failed("undecided").hint(format!("klog txn describe {transactional_id} shows what became of it"))
+            failed("undecided").hint(format!("klog txn describe {} shows what became of it", advice::word(transactional_id)))
         }
         ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
             failed("unreachable").hint("look what became of it when the brokers answer again")

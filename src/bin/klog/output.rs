@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
@@ -57,13 +58,14 @@ pub fn failure(failure: &Failure) {
     let mut stderr = io::stderr().lock();
     let _ = writeln!(stderr, "klog: {}", harmless(&failure.message));
     if let Some(hint) = &failure.hint {
-        let _ = writeln!(stderr, "  hint: {}", harmless(hint).replace('\n', "\n        "));
+        let _ = writeln!(stderr, "  hint: {}", harmless(hint));
     }
 }
 
-/// Names of groups and clients hold whatever somebody chose: a terminal must not take it for commands.
+/// Names of groups and clients hold whatever somebody chose: a terminal must not take it for commands, nor a person a line of it for one of
+/// ours.
 fn harmless(text: &str) -> String {
-    text.replace(|letter: char| letter.is_control() && letter != '\n', " ")
+    text.split('\n').map(visible).collect::<Vec<_>>().join("\n  | ")
 }
 
 /// Says what could not be written; a broken pipe stays one.
@@ -172,7 +174,7 @@ impl Talk {
     /// Writes a table: aligned for a person, one tab-separated line a row when stdout is not a terminal.
     pub fn table(&self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
         // A line break or a tab within a cell would make more cells of it, and an escape would command the terminal.
-        let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| cell.replace(char::is_control, " ")).collect()).collect();
+        let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| visible(cell)).collect()).collect();
         shown(self.write_table(headers, &rows))
     }
 
@@ -218,7 +220,7 @@ impl Talk {
         let _ = io::stdout().flush();
         // What was typed or pasted before the question stood there is no answer to it.
         let _ = tcflush(io::stdin(), FlushArg::TCIFLUSH);
-        let _ = write!(io::stderr(), "{} [y/N] ", harmless(question));
+        let _ = write!(io::stderr(), "{} [y/N] ", visible(question));
         let _ = io::stderr().flush();
         let mut answer = String::new();
         let read = io::stdin().lock().read_line(&mut answer);

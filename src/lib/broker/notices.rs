@@ -13,7 +13,7 @@ use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
 use crate::log::FolderError;
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
-use crate::types::{BrokerId, Offset, TopicPartition};
+use crate::types::{BrokerId, Offset, TopicPartition, visible};
 use crate::wire::api::ApiKey;
 
 /// Empty nodes that are a majority found a cluster of their own.
@@ -194,8 +194,7 @@ impl Notices {
             _ => "",
         };
         // No topic has a longer name.
-        let line =
-            format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'").replace(char::is_control, "?");
+        let line = visible(&format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'"));
         if told.insert((user.to_owned(), line.clone())) {
             unsaid.push(line + last);
             self.added.notify_one();
@@ -226,7 +225,7 @@ mod tests {
         };
         let deny = |now, name: &str| deny_to("bob", now, name);
         ["a\nb", "a\nb"].into_iter().for_each(|name| deny(began, name));
-        assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a?b'"]);
+        assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a\\nb'"]);
         (0..1000).for_each(|number| deny(began, &number.to_string()));
         assert_eq!(notices.take().len(), DENIALS_TOLD_OF_USER_MAX - 1);
         (0..1000).for_each(|number| deny_to(&number.to_string(), began, "a"));

@@ -19,6 +19,6 @@ pub use ids::{
 };
 pub use placement::{Host, Placement};
 pub use positions::{LeaderEpoch, Offset, RecordCount, Sequence};
-pub use shown::shown_key;
+pub use shown::{shown_key, visible};
 pub use time::{Clock, SystemClock, Tick, WallMs};
 pub use voting::Voting;

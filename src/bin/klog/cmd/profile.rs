@@ -6,6 +6,7 @@ use clap::ArgMatches;
 use klog::client::PROPERTIES;
 use serde_json::json;
 
+use crate::advice::word;
 use crate::client_file::{BROKERS, ClientFile, oauth_module, replaces};
 use crate::exit::Failure;
 use crate::flags::{setting, text, texts};
@@ -68,7 +69,7 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);
         if is_new && brokers.is_none() {
-            return Err(Failure::usage(format!("a new profile needs brokers: klog profile set {name} -b HOST:PORT")));
+            return Err(Failure::usage(format!("a new profile needs brokers: klog profile set {} -b HOST:PORT", word(name))));
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {

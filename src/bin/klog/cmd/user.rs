@@ -12,6 +12,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde_json::json;
 
+use crate::advice::word;
 use crate::exit::Failure;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
@@ -65,11 +66,11 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
     match (is_new, known.is_empty()) {
         (true, false) => {
             let failure = Failure::failed("user_exists", format!("there is a user '{user}'"));
-            return Err(failure.hint(format!("klog user password {user} gives them another password")).into());
+            return Err(failure.hint(format!("klog user password {} gives them another password", word(user))).into());
         }
         (false, true) => {
             let failure = Failure::failed("unknown_user", format!("there is no user '{user}'"));
-            return Err(failure.hint(format!("klog user create {user} makes them")).into());
+            return Err(failure.hint(format!("klog user create {} makes them", word(user))).into());
         }
         (true, true) | (false, false) => (),
     }

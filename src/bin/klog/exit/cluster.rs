@@ -4,6 +4,7 @@ use klog::cluster::{ClusterError, State};
 use klog::types::BrokerId;
 
 use super::{Failure, of_client};
+use crate::advice::word;
 
 /// The code of a node that did not start.
 pub const NOT_STARTED: &str = "node_not_started";
@@ -62,7 +63,7 @@ pub fn failure(error: ClusterError) -> Failure {
             failed("data_lost").hint("put the folder back; klog cluster rm gives up the data of all nodes")
         }
         ClusterError::DataOfOther { name, .. } => {
-            failed("data_of_other").hint(format!("klog cluster up --name {name} starts it, --data DIR takes another place"))
+            failed("data_of_other").hint(format!("klog cluster up --name {} starts it, --data DIR takes another place", word(&name)))
         }
         ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => failed(NOT_STARTED),
         ClusterError::LastNode { .. } => failed("last_node"),

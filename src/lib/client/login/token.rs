@@ -197,7 +197,7 @@ fn form_encoded(text: &str) -> String {
 
 /// A stranger's words, as much of them as belongs in an error.
 pub fn shown(words: &str) -> String {
-    words.chars().take(300).map(|sign| if sign.is_control() { ' ' } else { sign }).collect()
+    crate::types::visible(&format!("{words:.300}"))
 }
 
 fn no_token(from: &str, reason: impl std::fmt::Display) -> ClientError {

@@ -10,6 +10,7 @@ use regex::Regex;
 use super::ends::Plan;
 use super::options::Options;
 use super::{POLL, Reading};
+use crate::advice::word;
 use crate::exit::{self, Failure};
 
 /// How long a member that ends waits until its group takes commits again.
@@ -57,7 +58,7 @@ impl Reading<'_> {
             let position = match committed.get(tp) {
                 Some(committed) => {
                     if let Some(group) = unheeded.take() {
-                        let how = format!("klog group reset {group} --to WHERE moves it");
+                        let how = format!("klog group reset {} --to WHERE moves it", word(&group));
                         self.talk.note(format!("group {group} goes on where it was, -o counts where it committed nothing: {how}"));
                     }
                     self.commits.learn(tp, committed.offset);

@@ -6,6 +6,7 @@ use klog::types::{TopicName, TopicPartition};
 use serde_json::json;
 
 use super::{DEAD, find, unknown};
+use crate::advice::word;
 use crate::exit::Failure;
 use crate::flags::{names, text};
 use crate::output::Talk;
@@ -119,7 +120,7 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "members", &["group", "member", "client", "result"]);
     for name in named.iter().filter(|name| !members.iter().any(|member| is(member, name))) {
         let failure = Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
-        report.fail(json!({ "group": group, "member": name }), failure.hint(format!("klog group describe {group} shows them")));
+        report.fail(json!({ "group": group, "member": name }), failure.hint(format!("klog group describe {} shows them", word(group))));
     }
     members.retain(|member| named.is_empty() || named.iter().any(|name| is(member, name)));
     let row = |member: &GroupMember, result: &str| vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()];

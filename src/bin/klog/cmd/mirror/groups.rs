@@ -8,6 +8,7 @@ use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupKind, together,
 use klog::types::{Offset, TopicPartition};
 
 use super::{GROUP, Mirror, Missing, Settled, is_gone};
+use crate::advice::word;
 use crate::cmd::group::share_group;
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
@@ -140,5 +141,6 @@ impl Mirror {
 
 fn too_old(group: &str, tp: &TopicPartition, at: Offset) -> Failure {
     let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
-    Failure::failed("position_unknown", message).hint(format!("let it catch up in the source, or klog group reset {group} in the target"))
+    Failure::failed("position_unknown", message)
+        .hint(format!("let it catch up in the source, or klog group reset {} in the target", word(group)))
 }

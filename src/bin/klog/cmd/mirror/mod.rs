@@ -25,6 +25,7 @@ use super::place::{self, Ends};
 use super::relay::trail::Trail;
 use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, target_lost};
 use super::topic;
+use crate::advice::word;
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, patterns, text, texts};
 use crate::output::{self, Talk, Unit};
@@ -461,7 +462,7 @@ impl Mirror {
         match noted {
             Ok(_) => failure.hint(FROM_ITS_START).into(),
             Err(error) => {
-                let reset = format!("klog group reset -b FROM {} -t TOPIC:PARTITION --to earliest", self.name);
+                let reset = format!("klog group reset -b FROM {} -t TOPIC:PARTITION --to earliest", word(&self.name));
                 failure.hint(format!("that could not be noted ({error:#}); the next run leaves them out without {reset}")).into()
             }
         }

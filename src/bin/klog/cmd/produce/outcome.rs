@@ -293,7 +293,10 @@ impl State {
         let text = failure.message + &hint;
         match self.told {
             ..TOLD_MAX => talk.warn(text),
-            TOLD_MAX => talk.warn(format!("{text}\nklog: further ones are only counted; --failed FILE keeps them")),
+            TOLD_MAX => {
+                talk.warn(text);
+                talk.warn("further ones are only counted; --failed FILE keeps them");
+            }
             _ => {}
         }
     }

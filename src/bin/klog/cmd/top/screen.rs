@@ -3,6 +3,7 @@
 
 use std::io;
 
+use klog::types::visible;
 use ratatui::crossterm::ExecutableCommand;
 use ratatui::crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -73,21 +74,22 @@ fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
     table(frame, below, GROUP_HEADERS, each.collect());
     let said: Vec<&str> =
         [&hand.message].into_iter().chain(&picture.problems).map(String::as_str).filter(|said| !said.is_empty()).collect();
-    frame.render_widget(Paragraph::new(said.join("; ")), message);
+    frame.render_widget(Paragraph::new(visible(&said.join("; "))), message);
     let known = if hand.acts { "↑ ↓ node  k kill  p pause  r resume  i isolate  h heal  x stop  s start  q quit" } else { "q quit" };
     frame.render_widget(Line::from(known).style(Modifier::DIM), keys);
 }
 
 /// Columns as wide as what is in them, as far as the rows that fit.
 fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], rows: Vec<(Vec<String>, Style)>) {
-    let visible = usize::from(area.height.saturating_sub(1));
+    let fitting = rows.into_iter().take(usize::from(area.height.saturating_sub(1)));
+    let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
     let widths = (0..headers.len()).map(|at| {
         let header = headers.get(at).map_or(0, |header| header.len());
-        let cells = rows.iter().take(visible).filter_map(|(cells, _)| cells.get(at)).map(|cell| cell.chars().count());
+        let cells = rows.iter().filter_map(|(cells, _)| cells.get(at)).map(|cell| cell.chars().count());
         Constraint::Length(u16::try_from(cells.max().unwrap_or(0).max(header)).unwrap_or(u16::MAX))
     });
     let widths: Vec<Constraint> = widths.collect();
-    let rows = rows.into_iter().take(visible).map(|(cells, style)| Row::new(cells).style(style));
+    let rows = rows.into_iter().map(|(cells, style)| Row::new(cells).style(style));
     let header = Row::new(headers.iter().map(|header| header.to_uppercase())).style(Modifier::DIM);
     frame.render_widget(Table::new(rows, widths).header(header).column_spacing(2), area);
 }

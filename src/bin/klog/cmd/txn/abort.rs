@@ -6,6 +6,7 @@ use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::hanging::{HIDDEN, Known, some_are_hidden, still_open};
+use crate::advice::word;
 use crate::exit::Failure;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
@@ -100,7 +101,7 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
     let open: (TopicPartition, ActiveProducer) = (tp.clone(), producer);
     if let Some(id) = Known::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer) {
         let failure = Failure::failed("not_hanging", format!("{tp}: the transaction does not hang, its coordinator knows it as '{id}'"));
-        return Err(failure.hint(format!("klog txn abort {id} ends it in all partitions")).into());
+        return Err(failure.hint(format!("klog txn abort {} ends it in all partitions", word(id))).into());
     }
     // A healthy one would be committed in its other partitions, and not in this one.
     if some_are_hidden(&session)? {
