@@ -90,7 +90,7 @@ all\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Lines of these files; - is stdin' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Each of these files is one record; without FILE all of stdin is one' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s f -l format -d 'The input has this format' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'The time of every record: RFC 3339, a date, epoch s or ms, or a duration back such as -1h' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'The time of every record: RFC 3339, a local date, epoch s or ms, or a duration back such as -1h' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l rate -d 'At most so many records a second' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l txn -d 'All of the input is one transaction with this transactional id' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l txn-every -d 'With --txn: every N records are a transaction' -r

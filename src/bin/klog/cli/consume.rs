@@ -8,7 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Read records, and follow what comes",
     more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: \
            N:M, :end, @T1:T2. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
-           duration back such as -1h. In a group, a position counts where the group has committed nothing yet. A position beyond the \
+           duration back such as -1h. A date or time without an offset is local (TZ). \
+           In a group, a position counts where the group has committed nothing yet. A position beyond the \
            end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
            marker of a transaction; where timestamps do not rise, it and --tail are not exact: that reads no further back than a run of old records. \
            Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\

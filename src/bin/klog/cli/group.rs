@@ -49,7 +49,7 @@ const RESET: Verb = Verb {
     more: "The plan is shown first. A group with members is refused: they would not notice.\n\n\
            --to earliest, latest, current, N, +N and -N (from where it is now), @TIME, file:FILE (topic,partition,offset a line, \
            as klog group export or a spreadsheet writes them; of lines that begin with a group's name, those of GROUP) or group:OTHER (what another \
-           group committed). A time more than a day ahead is refused.",
+           group committed). A date or time without an offset is local (TZ). A time more than a day ahead is refused.",
     examples: &[("klog group reset billing --to earliest -t orders:0,1 -y", "two partitions of one topic from the start")],
     flags: &[
         GROUP,

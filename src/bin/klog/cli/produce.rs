@@ -53,7 +53,7 @@ pub const VERB: Verb = Verb {
         several("whole", "FILE", "Each of these files is one record; without FILE all of stdin is one").live(Live::Files),
         switch("json-lines", "The input is JSON lines as klog consume -J writes them").short('J'),
         one("format", "FORMAT", "The input has this format").short('f'),
-        one("timestamp", "TIME", "The time of every record: RFC 3339, a date, epoch s or ms, or a duration back such as -1h"),
+        one("timestamp", "TIME", "The time of every record: RFC 3339, a local date, epoch s or ms, or a duration back such as -1h"),
         one("rate", "N", "At most so many records a second"),
         one("txn", "ID", "All of the input is one transaction with this transactional id"),
         one("txn-every", "N", "With --txn: every N records are a transaction"),

@@ -227,7 +227,8 @@ const COPY: Verb = Verb {
 const TRIM: Verb = Verb {
     name: "trim",
     about: "Delete the records before a position",
-    more: "A time more than a day ahead is refused: it would mean all records, which is written 'end'.",
+    more: "A date or time without an offset is local (TZ). \
+           A time more than a day ahead is refused: it would mean all records, which is written 'end'.",
     examples: &[("klog topic trim orders -o @-7d", "all that is older than seven days")],
     flags: &[TOPIC, one("offset", "POSITION", "Keep from here on: N, +N, -N, end or @TIME").short('o').required(), PARTITIONS, YES, DRY],
     verbs: &[],

@@ -1,6 +1,6 @@
 //! The grammar of positions: `start[:end]`, each side a place in every partition that is read.
 
-use super::time::{parse_time, show_time};
+use super::time::{parse_time, show_time, unknown_zone};
 use crate::exit::Failure;
 
 /// A place in a partition.
@@ -139,7 +139,7 @@ fn edge(text: &str, now_ms: i64) -> Option<Edge> {
 }
 
 fn refused(text: &str) -> Failure {
-    Failure::usage(format!("'{text}' is not a position")).hint(GRAMMAR)
+    Failure::usage(format!("'{text}' is not a position")).hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
 }
 
 #[cfg(test)]

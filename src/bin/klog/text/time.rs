@@ -1,5 +1,6 @@
 //! Points in time as a person types them. The present is an argument, which [`now_ms`] gives.
 
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use jiff::civil;
@@ -18,9 +19,24 @@ pub fn now_ms() -> i64 {
 }
 
 /// Milliseconds since 1970 for RFC 3339, a date or date and time of this machine's zone, epoch seconds or milliseconds, `now`, or a
-/// duration back from `now_ms` such as `-1h` or `-2d`. `None` where it is none of these.
+/// duration back from `now_ms` such as `-1h` or `-2d`. `None` where it is none of these, or would need an [`unknown_zone`].
 pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
-    parse_time_in(text, now_ms, &TimeZone::system())
+    parse_time_in(text, now_ms, unknown_zone().is_none().then(TimeZone::system).as_ref())
+}
+
+/// What to say where `TZ` names a zone that this machine does not know. Read as UTC, a time would be off by hours, and so would what it deletes.
+pub fn unknown_zone() -> Option<&'static str> {
+    static SAID: LazyLock<Option<String>> = LazyLock::new(|| {
+        let is_plain = |name: &str| ["", "UTC", "GMT"].contains(&name.trim_start_matches(':').trim_start_matches("Etc/"));
+        let name = std::env::var("TZ").ok().filter(|name| !is_plain(name) && TimeZone::try_system().is_err())?;
+        Some(format!("TZ is '{name}', which is no zone known here (tzdata): a time needs its offset, as in 2026-01-31T12:00+01:00"))
+    });
+    SAID.as_deref()
+}
+
+/// What to say of text that [`parse_time`] does not take, behind that text.
+pub fn no_time() -> String {
+    unknown_zone().map_or_else(|| "is not a time".to_owned(), |why| format!("is not a time; {why}"))
 }
 
 /// The time of a record that is to be stored. Kafka's own producer refuses those before 1970, and so may its readers.
@@ -28,32 +44,33 @@ pub fn check_timestamp(ms: i64) -> Result<i64, String> {
     if ms < -1 { Err(format!("{ms} is not a timestamp: milliseconds since 1970, or -1 for none")) } else { Ok(ms) }
 }
 
-fn parse_time_in(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
+fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {
     if text.is_empty() {
         return None;
     }
     if text == "now" {
         return Some(now_ms);
     }
-    let date = |text: &str| Some(text.parse::<civil::DateTime>().ok()?.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond());
+    let date = |text: &str| Some(text.parse::<civil::DateTime>().ok()?.to_zoned(zone?.clone()).ok()?.timestamp().as_millisecond());
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         let number: i64 = text.parse().ok()?;
         return Some(match text.len() {
-            DATE_DIGITS => date(text).unwrap_or(number),
+            DATE_DIGITS if text.parse::<civil::Date>().is_ok() => date(text)?,
             digits if SECONDS_DIGITS.contains(&digits) => number * 1000,
             _ => number,
         });
     }
     if let Some(span) = text.strip_prefix(['-', '+']) {
         let span: Span = span.parse().ok().filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
-        let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone.clone());
+        let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
         let then: Zoned = if text.starts_with('-') { now.checked_sub(span).ok()? } else { now.checked_add(span).ok()? };
         return Some(then.timestamp().as_millisecond());
     }
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at.as_millisecond());
     }
-    date(text)
+    // A date and time would pass over the zone in brackets.
+    if text.contains('[') { Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond()) } else { date(text) }
 }
 
 /// The moment that a record's timestamp means. None outside of the calendar, and for −1, which says that it has none.
@@ -105,6 +122,8 @@ mod tests {
             ("2023-11-14 22:13:20Z", Some(1_700_000_000_000)),
             ("2023-11-14", Some(1_700_000_000_000 - (22 * 60 + 13) * 60_000 - 20_000)),
             ("2023-11-14T22:13", Some(1_700_000_000_000 - 20_000)),
+            ("2023-11-14T23:13:20[+01:00]", Some(1_700_000_000_000)),
+            ("2023-11-14T22:13[Nowhere/Land]", None),
             ("", None),
             ("-", None),
             ("--1h", None),
@@ -112,7 +131,7 @@ mod tests {
             ("-5", None),
             ("2023-13-01", None),
         ] {
-            assert_eq!(parse_time_in(text, NOW, &TimeZone::UTC), expected, "{text}");
+            assert_eq!(parse_time_in(text, NOW, Some(&TimeZone::UTC)), expected, "{text}");
         }
     }
 

@@ -15,7 +15,7 @@ use crate::output;
 use crate::text::escape::unescape;
 use crate::text::format::Format;
 use crate::text::input::{Delimited, Delimiter, InputFormat, Shape};
-use crate::text::time::{now_ms, parse_time};
+use crate::text::time::{no_time, now_ms, parse_time};
 
 /// All of it.
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl Options {
             return Err(Failure::usage(format!("--json writes one object to stdout, and {flag} writes there, too")).into());
         }
         let time = |text: &str| match parse_time(text, now_ms()) {
-            None => Err(Failure::usage(format!("'{text}' is not a time"))),
+            None => Err(Failure::usage(format!("'{text}' {}", no_time()))),
             Some(..-1) => Err(Failure::usage(format!("--timestamp {text}: no record is from before 1970"))),
             Some(ms) => Ok(WallMs(ms)),
         };

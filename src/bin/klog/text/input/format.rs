@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 
 use super::super::escape;
 use super::super::format::modifier;
-use super::super::time::{check_timestamp, now_ms, parse_time};
+use super::super::time::{check_timestamp, no_time, now_ms, parse_time};
 use super::{BadInput, Delimiter, Parsed, Step, piece as text_up_to};
 use crate::exit::Failure;
 
@@ -359,7 +359,7 @@ fn place_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut Parse
                 "-1" => Some(-1),
                 _ => parse_time(text, now_ms()),
             });
-            let bad = || Stop::Bad(format!("{:?} is not a time", String::from_utf8_lossy(&bytes)));
+            let bad = || Stop::Bad(format!("{:?} {}", String::from_utf8_lossy(&bytes), no_time()));
             parsed.timestamp = Some(check_timestamp(time.ok_or_else(bad)?).map_err(Stop::Bad)?);
         }
     }
