@@ -57,6 +57,7 @@ mod login;
 mod memory;
 mod monitor;
 mod moved_away;
+mod names;
 mod other_users;
 mod peers;
 mod quorum;

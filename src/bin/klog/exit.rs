@@ -220,6 +220,7 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
             "tls handshake eof",
             "it may speak no TLS, or none with ECDHE and GCM or ChaCha20: -X security.protocol=PLAINTEXT or SASL_PLAINTEXT",
         ),
+        ("no address within", "the name servers do not answer: see /etc/resolv.conf, or give -b an IP address"),
         ("answers in TLS", "-X security.protocol=SSL, or SASL_SSL where it wants a login"),
         ("reset by peer", "it may speak another protocol: -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
         ("UnknownIssuer", "-X ssl.ca.location=FILE names who vouches for its certificate; for one of version 1, who has signed it"),

@@ -272,7 +272,7 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
         set("controller.quorum.voters", voters.join(","));
     }
     if let Some(advertise) = &config.advertise {
-        set("advertised.listeners", format!("{protocol}://{}:{}", advertise.host, advertise.port));
+        set("advertised.listeners", format!("{protocol}://{}", super::peers::address_text(&advertise.host, advertise.port)));
     }
     fixed
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, RawFd};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -211,9 +211,12 @@ impl Server {
     }
 
     /// The same; `opened` gets the node before that waits for the others, to hear its notices meanwhile.
-    pub async fn start_watched(config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
+    pub async fn start_watched(mut config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
         let mut own = Vec::new();
         let (listener, address) = bind(&config.listen, &mut own).await?;
+        if let Some(advertised) = config.advertise.as_mut().filter(|advertised| advertised.port == 0) {
+            advertised.port = address.port();
+        }
         let internal = match &config.cluster {
             Some(cluster) => Some(bind(&cluster.internal_listen, &mut own).await?),
             None => None,
@@ -344,8 +347,10 @@ fn reachable(config: &ServerConfig, address: SocketAddr, internal: Option<Socket
         (true, None) if !internal.ip().is_unspecified() => internal.ip().to_canonical().to_string(),
         (true, None) => host_name(),
     };
+    // A name is told as it was given, as by Kafka: it is what a certificate has.
+    let name = host_and_port(&config.listen).map(|(host, _)| host).filter(|host| host != "fd" && host.parse::<IpAddr>().is_err());
     Reachable {
-        advertised: Some(advertised.unwrap_or_else(|| (host_of(address), address.port()))),
+        advertised: Some(advertised.unwrap_or_else(|| (name.unwrap_or_else(|| host_of(address)), address.port()))),
         internal: Some(named.clone().unwrap_or_else(|| (host_of(internal), internal.port()))),
     }
 }
@@ -357,7 +362,7 @@ fn host_and_port(address: &str) -> Option<(String, u16)> {
 }
 
 fn is_any(host: &str) -> bool {
-    host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// What the machine calls itself.
@@ -416,6 +421,17 @@ mod tests {
 
     /// How long anything may take on a machine that does other things too.
     const LONG: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn a_node_that_listens_on_a_name_tells_clients_that() {
+        let at = SocketAddr::from(([10, 0, 0, 1], 9092));
+        for (listen, told) in [("k1.svc:0", "k1.svc"), ("10.0.0.1:9092", "10.0.0.1"), ("fd:3", "10.0.0.1")] {
+            let secret = crate::client::peer::Secret::new("s").expect("is one");
+            let cluster = Some(ClusterConfig { internal_listen: listen.to_owned(), voters: [].into(), secret });
+            let config = ServerConfig { listen: listen.to_owned(), cluster, ..ServerConfig::default() };
+            assert_eq!(reachable(&config, at, Some(at)).advertised, Some((told.to_owned(), 9092)));
+        }
+    }
 
     #[tokio::test]
     async fn connections_within_the_machine_are_not_paced() {

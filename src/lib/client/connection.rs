@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -13,14 +13,14 @@ use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::aside::aside;
 use super::config::ClientConfig;
+use super::dial::{Weight, first_met, look_up, nowhere};
 use super::error::ClientError;
 use super::login::{Session, Tokens};
-use super::{ALONE_MAX, security};
+use super::security;
 use crate::types::limits;
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::wire::api::{ApiKey, Request};
@@ -28,6 +28,8 @@ use crate::wire::codec::{Reader, Wire, Writer};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
+/// A name is waited for at least so long: glibc gives each of up to three name servers five seconds.
+const LOOK_UP_MIN: Duration = Duration::from_secs(12);
 /// The version of ApiVersions with which a connection begins. The next adds nothing that is needed there, and Azure Event Hubs ends the
 /// connection of whoever uses it.
 const GREETING_VERSION: i16 = 3;
@@ -139,14 +141,15 @@ impl Connection {
     /// Connects, to whichever of the host's addresses answers first, asks for the broker's versions and logs in.
     pub async fn open(address: &str, config: &ClientConfig, tokens: &Arc<Tokens>) -> Result<Connection, ClientError> {
         let refused = |source| ClientError::Connect { address: address.to_owned(), source };
-        let found = match tokio::time::timeout(config.connect_timeout, look_up(address)).await {
+        let patience = config.connect_timeout.max(LOOK_UP_MIN);
+        let found = match tokio::time::timeout(patience, look_up(address)).await {
             Ok(found) => found.map_err(refused)?,
-            Err(_) => return Err(refused(silent("no address", config))),
+            Err(_) => return Err(refused(silent("no address", patience))),
         };
         let (name, shared): (Arc<str>, Arc<ClientConfig>) = (address.into(), Arc::new(config.clone()));
-        let met = dial(found.into_iter(), |at| Connection::meet(at, Arc::clone(&name), Arc::clone(&shared))).await;
-        let nowhere = || refused(io::Error::new(io::ErrorKind::NotFound, "the host has no address"));
-        let mut connection = met.map_err(|failed| failed.unwrap_or_else(nowhere))?;
+        let weigh = |error: &_| if let ClientError::Connect { source, .. } = error { Weight::of(source) } else { Weight::Other };
+        let met = first_met(found, |at| Connection::meet(at, Arc::clone(&name), Arc::clone(&shared)), weigh).await;
+        let mut connection = met.map_err(|failed| failed.unwrap_or_else(|| refused(nowhere())))?;
         if config.security.login {
             connection.session = Session::begin(&connection, &config.security, tokens).await?;
         }
@@ -159,7 +162,7 @@ impl Connection {
         let refused = |source| ClientError::Connect { address: address.to_string(), source };
         let stream = match tokio::time::timeout(config.connect_timeout, TcpStream::connect(at)).await {
             Ok(connected) => connected.map_err(refused)?,
-            Err(_) => return Err(refused(silent("no answer", &config))),
+            Err(_) => return Err(refused(silent("no answer", config.connect_timeout))),
         };
         tune(&stream, &config).map_err(refused)?;
         let shared = Shared::new();
@@ -174,14 +177,14 @@ impl Connection {
                     let (reading, writing) = tokio::io::split(secured.map_err(refused)?);
                     converse(reading, writing, inbox, &shared)
                 }
-                Err(_) => return Err(refused(silent("no TLS", &config))),
+                Err(_) => return Err(refused(silent("no TLS", config.connect_timeout))),
             },
         };
         let mut connection = Connection::over(&address, &config, outgoing, shared, tasks);
         connection.offer = match tokio::time::timeout(config.connect_timeout, connection.negotiate()).await {
             Ok(Err(error)) if !matches!(error, ClientError::Timeout { .. }) => return Err(error),
             Ok(Ok(offer)) => offer,
-            Ok(Err(_)) | Err(_) => return Err(refused(silent("connected, then no answer", &config))),
+            Ok(Err(_)) | Err(_) => return Err(refused(silent("connected, then no answer", config.connect_timeout))),
         };
         Ok(connection)
     }
@@ -448,44 +451,14 @@ fn frame_parts(written: Writer, slots: Vec<Bytes>) -> Vec<Bytes> {
     parts
 }
 
-/// The addresses of `host:port`.
-async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(at) = address.parse() {
-        return Ok(vec![at]);
-    }
-    let address = address.to_owned();
-    aside("look-up", move || address.to_socket_addrs().map(Vec::from_iter)).await?
-}
-
-/// Meets whoever answers first at one of a host's addresses: one that lets us wait is not waited for alone (RFC 8305). Fails with what the last of
-/// them said.
-async fn dial<T: Send + 'static, E: Send + 'static, F: Future<Output = Result<T, E>> + Send + 'static>(
-    mut addresses: impl Iterator<Item = SocketAddr>,
-    meet: impl Fn(SocketAddr) -> F,
-) -> Result<T, Option<E>> {
-    let mut open = JoinSet::new();
-    let mut failed = None;
-    loop {
-        if let Some(address) = addresses.next() {
-            open.spawn(meet(address));
-        }
-        match tokio::time::timeout(ALONE_MAX, open.join_next()).await {
-            Ok(Some(Ok(Ok(met)))) => return Ok(met),
-            Ok(Some(Ok(Err(error)))) => failed = Some(error),
-            Ok(None) => return Err(failed),
-            Ok(Some(Err(_))) | Err(_) => (),
-        }
-    }
-}
-
 fn tune(stream: &TcpStream, config: &ClientConfig) -> io::Result<()> {
     setsockopt(stream, sockopt::KeepAlive, &config.keeps_alive)?;
     setsockopt(stream, sockopt::TcpKeepIdle, &IDLE_S_MAX)?;
     stream.set_nodelay(true)
 }
 
-fn silent(what: &str, config: &ClientConfig) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("{what} within {} ms", config.connect_timeout.as_millis()))
+fn silent(what: &str, within: Duration) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("{what} within {} ms", within.as_millis()))
 }
 
 /// Begins to write and to read.
@@ -695,20 +668,5 @@ mod tests {
             sent = &mut sent => sent.expect("it is on its way"),
             _ = broker.read_to_end(&mut rest) => panic!("the connection stays"),
         }
-    }
-
-    #[tokio::test]
-    async fn an_address_that_is_silent_is_not_waited_for_alone() {
-        let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let connect = |to: SocketAddr| async move {
-            match to.port() {
-                1 => std::future::pending().await,
-                2 => Err(io::ErrorKind::ConnectionRefused),
-                port => Ok(port),
-            }
-        };
-        assert_eq!(dial([1, 2, 3].map(address).into_iter(), connect).await.expect("the third takes us"), 3);
-        let refused = dial([2, 2].map(address).into_iter(), connect).await.expect_err("nobody is there");
-        assert_eq!(refused, Some(io::ErrorKind::ConnectionRefused));
     }
 }

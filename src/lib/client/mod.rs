@@ -16,6 +16,7 @@ mod config;
 mod connection;
 mod consumer;
 mod coordinator;
+mod dial;
 mod error;
 #[cfg(test)]
 mod fake;

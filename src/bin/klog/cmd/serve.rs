@@ -5,7 +5,7 @@ mod settings_file;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -196,7 +196,7 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
     let says_more = |told: &String| !told.starts_with(':') || bound.clients.as_ref().is_none_or(|bound| !bound.ends_with(told));
     let advertise = told.clients.filter(|told| config.advertise.is_none() && says_more(told));
     // Where it is listened on, no host is every address of the machine.
-    let everywhere = |address: String| if address.starts_with(':') { format!("0.0.0.0{address}") } else { address };
+    let everywhere = |address: String| if address.starts_with(':') { format!("{}{address}", any_host()) } else { address };
     let listen = bound.clients.filter(|_| !given.listens).map(everywhere);
     let internal = bound.controller.filter(|_| has_others && given.internal_listen.is_none()).map(everywhere);
     for (key, flag, address) in
@@ -206,6 +206,12 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
         take(config, given, flag, &address).map_err(|why| Failure::usage(format!("{why} ({key} is --{flag} here)")))?;
     }
     Ok(())
+}
+
+/// What listens on all addresses of this machine: those of IPv6, too, where it has that and one socket takes both kinds.
+fn any_host() -> &'static str {
+    let takes_both = std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.starts_with(b"0"));
+    if takes_both && UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" }
 }
 
 /// Fails where Kafka would look for a controller elsewhere: nodes that were meant to be one cluster must not run as one each.
@@ -313,7 +319,13 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
             config.listen = listening(value)?;
             given.listens = true;
         }
-        "advertise" => config.advertise = Some(advertised(value).ok_or_else(|| format!("'{value}' is not HOST:PORT"))?),
+        "advertise" => {
+            let told = advertised(value).ok_or_else(|| format!("'{value}' is not HOST:PORT"))?;
+            if told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
+                return Err(format!("'{value}' leads clients to their own machine: say by which name or address they reach this one"));
+            }
+            config.advertise = Some(told);
+        }
         "internal-listen" => given.internal_listen = Some(listening(value)?),
         "peers" => given.peers = Some(peers(value)?),
         "secret" => given.secret = Some(value.to_owned()),
@@ -403,16 +415,23 @@ mod tests {
         let shown = |words: &[&str]| {
             let config = config(words).expect("a node");
             let advertised = config.advertise.expect("an address");
-            format!("{} {} {}:{} {}", config.node_id, config.listen, advertised.host, advertised.port, config.data.display())
+            format!(
+                "{} {} {}:{} {}",
+                config.node_id,
+                config.listen.replace(any_host(), "*"),
+                advertised.host,
+                advertised.port,
+                config.data.display()
+            )
         };
-        assert_eq!(shown(&set), "2 0.0.0.0:9095 kafka.example:9096 /data");
+        assert_eq!(shown(&set), "2 *:9095 kafka.example:9096 /data");
         let flags = ["--node-id", "2", "--listen", "127.0.0.1:1", "--advertise", "a:2", "--data", "d"];
         assert_eq!(shown(&[&flags[..], &set[..]].concat()), "2 127.0.0.1:1 a:2 d", "flags win");
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("klog.yaml");
         let lines: Vec<String> = words.iter().map(|word| word.replacen('=', ": ", 1) + "\n").collect();
         std::fs::write(&file, lines.concat()).expect("writes");
-        assert_eq!(shown(&["-c", file.to_str().expect("a name"), "--set", "log.dirs=/more"]), "2 0.0.0.0:9095 kafka.example:9096 /more");
+        assert_eq!(shown(&["-c", file.to_str().expect("a name"), "--set", "log.dirs=/more"]), "2 *:9095 kafka.example:9096 /more");
         assert!(config(&["--set", "listeners=SSL://:9092"]).expect_err("without a certificate").contains("PLAINTEXT"));
     }
 
@@ -438,18 +457,20 @@ mod tests {
             let got = config(&["-c", file.to_str().expect("a name")]).map(|config| {
                 let told = config.advertise.map_or("-".to_owned(), |told| format!("{}:{}", told.host, told.port));
                 format!("{} {told} {}", config.listen, config.cluster.map_or("alone".to_owned(), |cluster| cluster.internal_listen))
+                    .replace(any_host(), "*")
             });
             assert!(got.as_ref().unwrap_or_else(|error| error).contains(expected), "{more}: {got:?}");
         };
-        check("", "0.0.0.0:9092 localhost:9092 alone");
+        check("", "*:9092 localhost:9092 alone");
         check("listen=a:1\nadvertise=b:2", "a:1 b:2 alone");
         check("listen=a:1\nlisteners=PLAINTEXT://c:3", "c:3 localhost:9092 alone");
-        check("advertised.listeners=PLAINTEXT://a:1", "0.0.0.0:9092 a:1 alone");
-        check("advertised.listeners=PLAINTEXT://:9092", "0.0.0.0:9092 - alone");
+        check("advertised.listeners=PLAINTEXT://a:1", "*:9092 a:1 alone");
+        check("advertised.listeners=PLAINTEXT://0.0.0.0:9092", "leads clients to their own machine");
+        check("advertised.listeners=PLAINTEXT://:9092", "*:9092 - alone");
         check("advertised.listeners=PLAINTEXT://kafka:9092\ncontroller.quorum.bootstrap.servers=kafka:9093", "kafka:9092 alone");
         check("controller.quorum.voters=1@localhost:9093", "alone");
-        check("controller.quorum.voters=1@localhost:9093", "0.0.0.0:9093");
-        check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "0.0.0.0:9092 localhost:9092 0.0.0.0:9093");
+        check("controller.quorum.voters=1@localhost:9093", "*:9093");
+        check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "*:9092 localhost:9092 *:9093");
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
         check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "asks for TLS between nodes");
         check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names asks for TLS");

@@ -12,6 +12,7 @@ pub use faults::Faults;
 pub(super) use listener::listen;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -77,6 +78,8 @@ struct Known {
     address: String,
     /// Where it is reached instead, for as long as nobody answers there.
     moved_to: Option<String>,
+    /// Where the kept connection was made the last time.
+    met_at: Option<SocketAddr>,
     /// Why the kept connection could not be made the last time.
     trouble: Option<String>,
     /// Which process of it was reached last.
@@ -244,7 +247,10 @@ impl Peers {
         if let Some(connection) = open.as_ref().filter(|connection| !connection.has_ended()) {
             return Ok(connection.clone());
         }
-        let address = self.called_at(to).ok_or(PeerError::NoAddress(to))?;
+        // While the kept connection is up nobody needs a name server, which may be slow or gone.
+        let is_kept = self.reach.borrow().connected.contains(&to);
+        let met_at = self.known().get(&to).and_then(|known| known.met_at).filter(|_| is_kept);
+        let address = met_at.map(|at| at.to_string()).or_else(|| self.called_at(to)).ok_or(PeerError::NoAddress(to))?;
         let connection = Arc::new(self.dial(&address, to, lane, DIAL_MAX).await?);
         *open = Some(connection.clone());
         Ok(connection)
@@ -260,6 +266,9 @@ impl Peers {
         let met = tokio::time::timeout(within, dialing).await.map_err(|_| PeerError::TimedOut)??;
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = met.incarnation;
+            if lane == Lane::Raft {
+                known.met_at = met.stream.peer_addr().ok();
+            }
         }
         self.set_reach(|reach| met.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true));
         Ok(PeerConnection::over(met.stream, to, self.faults.gate(to)))

@@ -1,0 +1,38 @@
+//! Nodes that are given names of hosts in the place of addresses.
+
+use std::fs;
+use std::path::Path;
+
+use crate::cli_records::ok;
+use crate::support::{Node, with_own_mounts};
+use crate::trio::Port;
+
+/// A node that finds hosts in the file `hosts` of `folder`, and nowhere else. Node 1 is the only voter.
+fn node(folder: &Path, id: u8, first: &Port) -> Option<Node> {
+    let mut command = with_own_mounts()?;
+    let script = r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
+    command.args(["sh", "-c", script, "sh", env!("CARGO_BIN_EXE_klog")]).current_dir(folder).env("KLOG_CLUSTER_SECRET", "s");
+    let inside = if id == 1 { first.address().to_string() } else { "127.0.0.1:0".to_owned() };
+    let words = format!("--node-id {id} --internal-listen {inside} --peers 1@first:{}", first.address().port());
+    Some(Node::open_through(command, &folder.join(id.to_string()), &words.split(' ').collect::<Vec<_>>()))
+}
+
+#[test]
+fn nodes_that_have_met_need_no_name_server() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), Port::free());
+    fs::write(folder.path().join("hosts"), "127.0.0.1 first\n").unwrap();
+    fs::write(folder.path().join("nsswitch"), "hosts: files\n").unwrap();
+    let Some(first) = node(folder.path(), 1, &port) else { return };
+    let _second = node(folder.path(), 2, &port).unwrap();
+    fs::write(folder.path().join("hosts"), "").unwrap();
+    // The second has had nothing to copy yet, and no connection for that.
+    ok(&first, &["topic", "create", "t", "--assign", "1:2", "-c", "min.insync.replicas=2"], b"");
+    ok(&first, &["produce", "t", "-X", "delivery.timeout.ms=20000", "-X", "request.timeout.ms=10000"], b"x\n");
+}
+
+#[test]
+fn port_0_is_advertised_as_the_one_that_was_found() {
+    let node = Node::start_with(&["--advertise", "localhost:0"]);
+    let told = String::from_utf8(ok(&node, &["cluster", "info"], b"")).unwrap();
+    assert!(told.contains(&format!("localhost:{}", node.port())), "{told}");
+}
