@@ -596,8 +596,11 @@ fn a_wrong_epoch_sends_no_reader_back() {
 #[test]
 fn a_wrong_offset_deletes_no_segments() {
     // One bit in the last batch of a closed segment, which a start reads again after a crash, or for want of an index.
-    for (byte, has_index) in [(6, true), (0, true), (6, false), (0, false)] {
+    for (byte, has_index, may_have_gaps) in [(6, true, false), (0, true, false), (6, false, false), (0, false, false), (6, false, true)] {
         let data = Data::of_segments();
+        if may_have_gaps {
+            fs::remove_file(data.file(0, "gapless")).unwrap();
+        }
         write_at(&data.file(3, "log"), 2 * 300_073 + byte, &[0x40]);
         // What an interrupted start has noted of a later segment changes nothing.
         fs::write(data.file(6, "reindexing"), "").unwrap();

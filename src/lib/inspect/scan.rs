@@ -138,7 +138,8 @@ pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_
 /// Whether a batch of that segment reaches the one at `next`, where a node's start would not let it.
 fn leaps(path: &Path, batch: &BatchHeader, next: i64) -> bool {
     let place = path.parent().zip(super::base_of(path).and_then(Offset::new));
-    next <= batch.last_offset() && place.is_some_and(|(folder, base)| gaps_end(folder, base).is_some())
+    next <= batch.last_offset()
+        && place.is_some_and(|(folder, base)| gaps_end(folder, base).is_some_and(|end| end.get() <= batch.last_offset()))
 }
 
 /// The batch that begins there, if its offsets can be right. Where it leaves a gap, which compaction does too, and the whole batch behind it has

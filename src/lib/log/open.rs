@@ -107,13 +107,19 @@ impl Listing {
 
     /// See [`gaps_end`].
     fn gaps_end(&self, folder: &Path, base: Offset) -> Option<Offset> {
-        let may_cover = || self.gapless_from.is_none_or(|from| base < from) && !self.is_indexed(folder, base);
-        self.next(base).filter(|(_, bytes_len)| 0 < *bytes_len && !may_cover()).map(|(next, _)| next)
+        let (next, _) = self.next(base).filter(|(_, bytes_len)| 0 < *bytes_len)?;
+        if self.is_indexed(folder, base) {
+            return Some(next);
+        }
+        let last = self.segments.keys().next_back().copied();
+        let is_uncompacted = |later: Offset| Some(later) == last || self.gapless_from.is_some_and(|from| from <= later);
+        self.segments.range(next..).find(|(later, lens)| 0 < lens.log && is_uncompacted(**later)).map(|(later, _)| *later)
     }
 }
 
-/// The offset that no batch behind a gap may reach in the segment of `folder` that begins at `base`: that of the next segment. `None` where one
-/// may, for a compaction or a roll can have been interrupted there, and where the folder cannot be read. Changes nothing.
+/// The offset that no batch behind a gap may reach in the segment of `folder` that begins at `base`: that of the next segment, or, where a
+/// compaction may have been interrupted, of the first one that it cannot have taken in. `None` where a roll was interrupted there, and where the
+/// folder cannot be read. Changes nothing.
 pub fn gaps_end(folder: &Path, base: Offset) -> Option<Offset> {
     read_listing(folder).ok()?.gaps_end(folder, base)
 }
