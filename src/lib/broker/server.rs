@@ -347,10 +347,8 @@ fn reachable(config: &ServerConfig, address: SocketAddr, internal: Option<Socket
         (true, None) if !internal.ip().is_unspecified() => internal.ip().to_canonical().to_string(),
         (true, None) => host_name(),
     };
-    // A name is told as it was given, as by Kafka: it is what a certificate has.
-    let name = host_and_port(&config.listen).map(|(host, _)| host).filter(|host| host != "fd" && host.parse::<IpAddr>().is_err());
     Reachable {
-        advertised: Some(advertised.unwrap_or_else(|| (name.unwrap_or_else(|| host_of(address)), address.port()))),
+        advertised: Some(advertised.unwrap_or_else(|| (host_of(address), address.port()))),
         internal: Some(named.clone().unwrap_or_else(|| (host_of(internal), internal.port()))),
     }
 }
@@ -421,17 +419,6 @@ mod tests {
 
     /// How long anything may take on a machine that does other things too.
     const LONG: Duration = Duration::from_secs(60);
-
-    #[test]
-    fn a_node_that_listens_on_a_name_tells_clients_that() {
-        let at = SocketAddr::from(([10, 0, 0, 1], 9092));
-        for (listen, told) in [("k1.svc:0", "k1.svc"), ("10.0.0.1:9092", "10.0.0.1"), ("fd:3", "10.0.0.1")] {
-            let secret = crate::client::peer::Secret::new("s").expect("is one");
-            let cluster = Some(ClusterConfig { internal_listen: listen.to_owned(), voters: [].into(), secret });
-            let config = ServerConfig { listen: listen.to_owned(), cluster, ..ServerConfig::default() };
-            assert_eq!(reachable(&config, at, Some(at)).advertised, Some((told.to_owned(), 9092)));
-        }
-    }
 
     #[tokio::test]
     async fn connections_within_the_machine_are_not_paced() {

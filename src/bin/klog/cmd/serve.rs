@@ -253,6 +253,10 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
         // Other machines are to reach it, and clients are told the same on all nodes.
         config.listen = format!("{host}:{CLIENT_PORT}");
     }
+    // A name is told as it was given, as by Kafka: it is what a certificate has. That by which nodes know each other may mean nothing to clients.
+    let is_name =
+        |told: &Advertised| given.listens && told.host != "fd" && told.host.parse::<IpAddr>().is_err() && !is_loopback(&told.host);
+    config.advertise = config.advertise.take().or_else(|| advertised(&config.listen).filter(is_name));
     config.cluster = Some(ClusterConfig { internal_listen, voters, secret });
     Ok(())
 }
@@ -486,6 +490,8 @@ mod tests {
             ("0.0.0.0:9093", None, "0.0.0.0:9092", false),
             ("127.0.0.1:9093", None, "127.0.0.1:9092", false),
             ("fd:4", Some("fd:3"), "fd:3", false),
+            ("inner:9093", None, "inner:9092", false),
+            ("inner:9093", Some("outer:1"), "outer:1 as outer", false),
             ("10.0.0.4:9093", Some("10.0.0.5:1"), "10.0.0.5:1", false),
             ("10.0.0.4:9093", Some("localhost:1"), "localhost:1", true),
         ] {
@@ -495,7 +501,12 @@ mod tests {
                 take(&mut config, &mut given, flag, value).expect("an address");
             }
             joined(&mut config, given).expect("a node of a cluster");
-            assert_eq!((config.listen.as_str(), misleading(&config).is_some()), (expected, is_warned), "{internal_listen}");
+            let told = config.advertise.as_ref().map(|told| format!(" as {}", told.host)).unwrap_or_default();
+            assert_eq!(
+                ((config.listen.clone() + &told).as_str(), misleading(&config).is_some()),
+                (expected, is_warned),
+                "{internal_listen}"
+            );
         }
     }
 
