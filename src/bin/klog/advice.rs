@@ -80,12 +80,12 @@ fn flag(flag: &str, value: Option<&str>) -> String {
 }
 
 /// A name as one word of a command that is suggested. Whoever pastes that may not have chosen the name, so no shell may find a command in it:
-/// they differ in what a backslash does between quotes.
+/// they differ in what a backslash does between quotes. Nor may [`aimed`] find one.
 pub fn word(name: &str) -> String {
     if !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.,:/".contains(c)) {
         name.to_owned()
-    } else if name.contains('\\') || visible(name) != name {
-        format!("$'{}'", visible(&name.replace('\\', r"\x5c").replace('\'', r"\x27")))
+    } else if name.contains('\\') || name.contains("klog ") || visible(name) != name {
+        format!("$'{}'", visible(&name.replace('\\', r"\x5c").replace('\'', r"\x27").replace("klog ", r"klog\x20")))
     } else {
         format!("'{}'", name.replace('\'', r"'\''"))
     }
@@ -140,6 +140,7 @@ mod tests {
         assert_eq!(flag("-b", Some("a:1,b:2")), " -b a:1,b:2");
         assert_eq!(flag("-b", Some("[::1]:1")), " -b '[::1]:1'");
         assert_eq!(flag("--name", Some("it's mine")), r" --name 'it'\''s mine'");
+        assert_eq!(word("klog topic list"), r"$'klog\x20topic list'");
         assert_eq!(word("a\\'$(b)\n\u{202e}"), r"$'a\x5c\x27$(b)\n\u202e'");
     }
 }

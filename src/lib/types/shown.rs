@@ -5,7 +5,7 @@ pub fn shown_key(text: &str) -> String {
     text.split_once(['=', ':', ' ']).map_or_else(|| text.to_owned(), |(key, _)| format!("{key}…"))
 }
 
-/// One line that commands no terminal and passes for no other text: control characters, and those that have no width or turn the direction of
+/// One line that commands no terminal and hides nothing: control characters, and those that have no width or turn the direction of
 /// writing, are written as a shell takes them within `$'…'`. Joiners stay, for scripts need them.
 pub fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
@@ -14,6 +14,7 @@ pub fn visible(text: &str) -> String {
             '\t' | '\n' | '\r' => shown.extend(letter.escape_default()),
             ..' ' | '\x7f' => shown += &format!("\\x{:02x}", u32::from(letter)),
             '\u{80}'..='\u{9f}'
+            | '\u{ad}'
             | '\u{61c}'
             | '\u{200b}'
             | '\u{200e}'
@@ -23,6 +24,7 @@ pub fn visible(text: &str) -> String {
             | '\u{feff}' => {
                 shown += &format!("\\u{:04x}", u32::from(letter));
             }
+            '\u{e0000}'..='\u{e007f}' => shown += &format!("\\U{:08x}", u32::from(letter)),
             _ => shown.push(letter),
         }
     }
