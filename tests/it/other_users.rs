@@ -77,3 +77,15 @@ fn no_process_of_another_user_passes_for_a_node() {
     up.good();
     assert_ne!(fs::read_to_string(home.join("secret")).unwrap().trim(), secret);
 }
+
+#[test]
+fn no_cluster_lives_in_a_folder_that_anybody_could_have_put_there() {
+    let place = Place::new();
+    fs::create_dir_all(place.clusters().join("dev")).unwrap();
+    if chown(place.path("klog"), Some(NOBODY), None).is_err() {
+        return println!("left out: only root gives a folder away");
+    }
+    fs::set_permissions(place.path(""), Permissions::from_mode(0o1777)).unwrap();
+    place.cluster("up -n 1 -d --port auto").bad(1, &["belongs to another user"]);
+    assert!(crate::cluster_local::is_empty(&place.clusters().join("dev")));
+}

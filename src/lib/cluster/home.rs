@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{ClusterError, ClusterState, moved, recover, spawn};
-use crate::os::{make_private, replace_file};
+use crate::os::{check_not_planted, make_private, replace_file};
 
 /// The variable that names a cluster, or the folder of its state: set for the command of `klog cluster run`.
 pub const VARIABLE: &str = "KLOG_CLUSTER";
@@ -182,6 +182,8 @@ impl Home {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Ok(None),
             Err(error) => return Err(at(&path)(error)),
         };
+        // It names processes to signal and files to write.
+        check_not_planted(&self.folder).map_err(at(&self.folder))?;
         let state: ClusterState =
             serde_json::from_slice(&text).map_err(|error| ClusterError::StateFile { path, reason: error.to_string() })?;
         Ok(Some(state).filter(|state| !state.nodes.is_empty()))

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use super::Removal;
-use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, planted, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, replace_file, sync_all, sync_folder, write_file};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
 const LOCK: &str = ".lock";
@@ -56,12 +56,6 @@ pub enum FolderError {
     #[error("{} is in use by another process", path.display())]
     Locked {
         /// The folder.
-        path: PathBuf,
-    },
-    /// Another user has made it, or one above it, where everybody may: that user could read it, and lead writes elsewhere.
-    #[error("{} belongs to another user, and lies where anybody can make such a folder: run as that user, take it over (chown -R), or give another one (--data)", path.display())]
-    Planted {
-        /// The folder of that user.
         path: PathBuf,
     },
     /// Logs and indexes are written and read through maps.
@@ -158,9 +152,7 @@ pub struct DataFolder {
 impl DataFolder {
     /// Takes the folder, which is made for its owner alone where it is missing. Nothing in it is changed before [`DataFolder::begin`].
     pub fn open(path: &Path) -> Result<DataFolder, FolderError> {
-        let is_ours = || planted(path).map_or(Ok(()), |path| Err(FolderError::Planted { path }));
-        // Again, for somebody may have been quicker.
-        is_ours().and_then(|()| make_private(path).map_err(io_at(path))).and_then(|_| is_ours())?;
+        make_private(path).map_err(io_at(path))?;
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;

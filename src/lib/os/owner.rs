@@ -3,33 +3,40 @@
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nix::unistd::geteuid;
 
 /// Everybody may make names in such a folder, and take away only their own.
 const SHARED: u32 = 0o1002;
 
-/// Makes a folder for its owner alone, and those above it as usual; gives whether it was not there. One that is there stays as it is.
+/// Makes a folder for its owner alone, and those above it as usual; gives whether it was not there. One that is there stays as it is. Fails as
+/// [`check_not_planted`] does.
 pub fn make_private(folder: &Path) -> io::Result<bool> {
+    check_not_planted(folder)?;
     if let Some(parent) = folder.parent() {
         fs::create_dir_all(parent)?;
     }
-    match DirBuilder::new().mode(0o700).create(folder) {
-        Ok(()) => Ok(true),
-        Err(_) if folder.is_dir() => Ok(false),
-        Err(error) => Err(error),
-    }
+    let is_new = match DirBuilder::new().mode(0o700).create(folder) {
+        Ok(()) => true,
+        Err(_) if folder.is_dir() => false,
+        Err(error) => return Err(error),
+    };
+    // Somebody may have been quicker.
+    check_not_planted(folder).map(|()| is_new)
 }
 
-/// The folder or link on the way to `path` that another user has made in a place like `/tmp`, if there is one. That user could read what is
-/// written below it, and have any file of ours written over by a link. The rule is that of Linux's `fs.protected_regular`; what is mounted
-/// there was put by somebody who may.
-pub fn planted(path: &Path) -> Option<PathBuf> {
+/// Fails where another user has made a folder or link on the way to `path` in a place like `/tmp`. That user could read what is written below
+/// it, and have any file of ours written over by a link. The rule is that of Linux's `fs.protected_regular`; another file system that is
+/// mounted there was put by somebody who may.
+pub fn check_not_planted(path: &Path) -> io::Result<()> {
     let is_planted = |place: &&Path| {
         let (Ok(own), Some(Ok(above))) = (place.symlink_metadata(), place.parent().map(fs::metadata)) else { return false };
         above.mode() & SHARED == SHARED && ![0, above.uid(), geteuid().as_raw()].contains(&own.uid()) && own.dev() == above.dev()
     };
     let ways = [std::path::absolute(path), path.canonicalize()];
-    ways.iter().flatten().flat_map(|way| way.ancestors()).find(is_planted).map(Path::to_owned)
+    let Some(planted) = ways.iter().flatten().flat_map(|way| way.ancestors()).find(is_planted) else { return Ok(()) };
+    let why =
+        "belongs to another user, and lies where anybody can make such a folder: run this as that user (sudo -u), or use another place";
+    Err(io::Error::other(format!("{} {why}", planted.display())))
 }
