@@ -56,6 +56,8 @@ fn a_node_tells_prometheus_how_it_is() {
     let value = |name: &str| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok());
     for (name, expected) in [
         ("kafka_brokers", 1.0),
+        ("klog_has_controller", 1.0),
+        ("klog_consumergroup_partitions_without_lag{consumergroup=\"billing\"}", 0.0),
         ("kafka_controller_kafkacontroller_activecontrollercount", 1.0),
         ("kafka_controller_kafkacontroller_offlinepartitionscount", 0.0),
         ("kafka_server_replicamanager_underreplicatedpartitions", 0.0),
@@ -132,6 +134,28 @@ async fn a_node_that_is_cut_off_leads_nothing() {
     until("it leads", LONG, || leads(1));
     nodes.isolate(1);
     until("it leads nothing", LONG, || leads(0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_node_does_not_know_is_not_told_as_well() {
+    let mut nodes = Nodes::prepare(3, &[], "127.0.0.1");
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.begin(1..=3).await;
+    let brokers = nodes.server(1).address().to_string();
+    let pages = [1, 2, 3].map(|number| nodes.server(number).http_address().unwrap().to_string());
+    let page = |at: usize| get(&pages[at], "/metrics").1;
+    for words in ["topic create t --assign 1,2,3", "topic create u --assign 1:2:3", "group reset g -t t --to 0 -y"] {
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).assert().success();
+    }
+    assert!((0..3).any(|at| page(at).contains("without_lag{consumergroup=\"g\"} 2\n")));
+
+    nodes.kill(2);
+    nodes.kill(3);
+    let mut writer = Raw::connect(&brokers).unwrap();
+    writer.send_together(9, &[crate::replication::write("u", -1, 60_000, &["x".into()])]).unwrap();
+    until("bytes count before the answer", LONG, || (!page(0).contains("bytesin_total 0\n")).then_some(()));
+    let alone = until("there is no controller", LONG, || Some(page(0)).filter(|page| page.contains("klog_has_controller 0\n")));
+    assert!(!alone.contains("kafka_brokers") && !alone.contains("underreplicated") && !alone.contains("in_sync_replica"), "{alone}");
 }
 
 #[test]

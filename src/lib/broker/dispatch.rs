@@ -18,7 +18,7 @@ use super::connection::outbox::Answers;
 use super::connection::turn::Turn;
 use super::context::Context;
 use super::handlers::*;
-use super::monitor::{Asked, Meter};
+use super::monitor::Meter;
 use super::notices::Unwelcome;
 use super::quotas::{Answered, Quotas};
 
@@ -277,10 +277,8 @@ impl Decoding {
 
 /// Begins to serve one request; an answer that is ready at once is written to `out`.
 pub fn begin(cx: &mut Arc<Context>, frame: Bytes, out: &mut Answers, turn: &mut Turn) -> Result<Begun, Close> {
-    if cx.node.meter.is_none() || cx.inside {
-        return begin_any(cx, frame, out, turn);
-    }
-    let asked = Asked::now(&frame);
+    let Some(meter) = cx.node.meter.as_ref().filter(|_| !cx.inside) else { return begin_any(cx, frame, out, turn) };
+    let asked = meter.asked(&frame);
     let begun = begin_any(cx, frame, out, turn)?;
     Ok(Meter::watch(&cx.node, asked, begun))
 }

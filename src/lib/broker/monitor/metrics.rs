@@ -79,15 +79,21 @@ fn cluster(node: &Node, page: &mut Page) {
     }
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();
     let controls = node.controller() == Some(me);
-    for (name, help, value) in [
-        ("kafka_brokers", "Live nodes of the cluster.", brokers as f64),
-        ("kafka_controller_kafkacontroller_activecontrollercount", "1 on the controller.", f64::from(u8::from(controls))),
-        ("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions of the cluster without a leader.", f64::from(offline)),
-        ("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here that lack a replica.", f64::from(under_replicated)),
-        ("kafka_server_replicamanager_leadercount", "Partitions led here.", f64::from(led)),
-        ("kafka_server_replicamanager_partitioncount", "Partitions that have a replica here.", f64::from(here)),
-    ] {
-        page.gauge(name, help, value);
+    let has_controller = node.controller().is_some();
+    page.gauge("klog_has_controller", "1 where this node knows of a controller.", f64::from(u8::from(has_controller)));
+    page.gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the controller.", f64::from(u8::from(controls)));
+    page.gauge("kafka_server_replicamanager_leadercount", "Partitions led here.", f64::from(led));
+    page.gauge("kafka_server_replicamanager_partitioncount", "Partitions that have a replica here.", f64::from(here));
+    // Without one nobody notes who has died: these would say that all is well.
+    if has_controller {
+        page.gauge("kafka_brokers", "Live nodes of the cluster.", brokers as f64);
+        page.gauge(
+            "kafka_controller_kafkacontroller_offlinepartitionscount",
+            "Partitions of the cluster without a leader.",
+            f64::from(offline),
+        );
+        let lacking = f64::from(under_replicated);
+        page.gauge("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here that lack a replica.", lacking);
     }
 }
 
@@ -103,7 +109,7 @@ fn partitions(node: &Node, page: &mut Page) {
         let (Some(known), Ok(marks)) = (known.filter(|known| known.leader == Some(me)), partition.marks(None)) else { continue };
         newest.push((labels.clone(), marks.high_watermark.get() as f64));
         oldest.push((labels.clone(), marks.log_start.get() as f64));
-        in_sync.push((labels.clone(), known.isr.len() as f64));
+        in_sync.extend(node.controller().map(|_| (labels.clone(), known.isr.len() as f64)));
         replicas.push((labels, known.replicas.len() as f64));
     }
     page.add("kafka_topic_partition_current_offset", "gauge", "Where the next record becomes visible: its rate is records in.", newest);
@@ -127,7 +133,7 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
     });
     // Coordinators that still read their partitions have nothing to say yet.
     let found = read.await.unwrap_or_default();
-    let (mut members, mut positions, mut lags) = (Samples::new(), Samples::new(), Samples::new());
+    let [mut members, mut positions, mut lags, mut unknown]: [Samples; 4] = Default::default();
     let image = node.metadata.image();
     let is_in_sync = |tp: &TopicPartition| {
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
@@ -136,6 +142,7 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
     for (group, members_count, committed) in found.into_iter().flatten() {
         let group = format!("consumergroup=\"{}\"", escaped(&group));
         members.push((group.clone(), members_count as f64));
+        let lags_if_all = lags.len() + committed.len();
         for (tp, offset) in committed {
             let labels = format!("{group},{}", of(&tp));
             positions.push((labels.clone(), offset as f64));
@@ -144,10 +151,14 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
                 lags.push((labels, lag as f64));
             }
         }
+        unknown.push((group, (lags_if_all - lags.len()) as f64));
     }
     page.add("kafka_consumergroup_members", "gauge", "Members of a group that is coordinated here.", members);
     page.add("kafka_consumergroup_current_offset", "gauge", "Where a group is.", positions);
-    page.add("kafka_consumergroup_lag", "gauge", "Offsets from where a group is to the high watermark.", lags);
+    page.add("kafka_consumergroup_lag", "gauge", "Offsets from where a group is to the high watermark, of partitions in sync here.", lags);
+    let help =
+        "Partitions of a group of which no lag is told: take kafka_consumergroup_current_offset from kafka_topic_partition_current_offset.";
+    page.add("klog_consumergroup_partitions_without_lag", "gauge", help, unknown);
 }
 
 fn requests(meter: &Meter, page: &mut Page) {

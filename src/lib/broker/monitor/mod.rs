@@ -51,17 +51,7 @@ struct Requests {
 pub struct Asked {
     /// Its place in [`SERVED`].
     place: Option<usize>,
-    bytes_len: u64,
     at: Instant,
-}
-
-impl Asked {
-    /// A request that came now.
-    pub fn now(frame: &[u8]) -> Asked {
-        let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
-        let place = key.and_then(|key| SERVED.binary_search_by_key(&key, |served| served.api_key).ok());
-        Asked { place, bytes_len: frame.len() as u64, at: Instant::now() }
-    }
 }
 
 impl Meter {
@@ -80,10 +70,19 @@ impl Meter {
         self.sent.fetch_add(bytes_len as u64, Ordering::Relaxed);
     }
 
+    /// A request has come now. Its bytes count at once: its client may not wait for the answer.
+    pub fn asked(&self, frame: &[u8]) -> Asked {
+        let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
+        let place = key.and_then(|key| SERVED.binary_search_by_key(&key, |served| served.api_key).ok());
+        if let Some(requests) = place.and_then(|place| self.requests.get(place)) {
+            requests.bytes.fetch_add(frame.len() as u64, Ordering::Relaxed);
+        }
+        Asked { place, at: Instant::now() }
+    }
+
     fn answered(&self, asked: Asked) {
         let Some(requests) = asked.place.and_then(|place| self.requests.get(place)) else { return };
         let us = u64::try_from(asked.at.elapsed().as_micros()).unwrap_or(u64::MAX);
-        requests.bytes.fetch_add(asked.bytes_len, Ordering::Relaxed);
         requests.total_us.fetch_add(us, Ordering::Relaxed);
         let class = CLASSES_US.iter().position(|end| us <= *end).unwrap_or(CLASSES_US.len());
         requests.classes[class].fetch_add(1, Ordering::Relaxed);
