@@ -47,9 +47,8 @@ impl Wanted {
 impl Looker {
     /// Looks.
     pub async fn look(&mut self) -> Look {
-        let (local, (mut look, problems)) = tokio::join!(local(self.home.as_ref()), brokers(&self.client, &self.wanted));
+        let (local, (mut look, problems)) = tokio::join!(local(self.home.as_ref()), brokers(&self.client, &self.wanted, self.began));
         look.local = local;
-        look.at = self.began.elapsed();
         look.problems = problems;
         if !look.brokers.is_empty() {
             self.look_at_groups(&mut look).await;
@@ -66,6 +65,7 @@ impl Looker {
             Err(error) => look.problems.push(format!("groups: {error}")),
         }
         let admin = self.client.admin();
+        look.groups_at = self.began.elapsed();
         let found = together(self.groups.clone().into_iter().map(|group| describe(&admin, group))).await;
         // Who may describe the cluster is told of all groups, and cannot leave out those of others.
         let is_fault = |error: &&ClientError| error.code() != Some(ErrorCode::GroupAuthorizationFailed);
@@ -84,12 +84,13 @@ async fn local(home: Option<&Home>) -> Option<Status> {
 }
 
 /// Brokers, topics, how far they reach and how much they hold; and what did not answer.
-async fn brokers(client: &Client, wanted: &Wanted) -> (Look, Vec<String>) {
+async fn brokers(client: &Client, wanted: &Wanted, began: Instant) -> (Look, Vec<String>) {
     let cluster = match client.admin().living(Topics::All).await {
         Ok(cluster) => cluster,
-        Err(error) => return (Look::default(), vec![error.to_string()]),
+        Err(error) => return (Look { at: began.elapsed(), ..Look::default() }, vec![error.to_string()]),
     };
     let mut look = Look {
+        at: began.elapsed(),
         controller: cluster.controller,
         brokers: cluster.brokers.iter().map(|(id, broker)| (*id, broker.address.clone())).collect(),
         ..Look::default()

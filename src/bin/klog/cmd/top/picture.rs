@@ -14,8 +14,10 @@ use crate::report::{count_of, list_of, or_dash, size_of};
 /// A cluster at one moment, as far as it answered.
 #[derive(Clone, Debug, Default)]
 pub struct Look {
-    /// When, on a clock that only its likes share.
+    /// When the leaders were asked, on a clock that only its likes share. Those that are there answer at once, whoever else is waited for.
     pub at: Duration,
+    /// When the coordinators of the groups were.
+    pub groups_at: Duration,
     /// Who takes admin requests.
     pub controller: Option<BrokerId>,
     /// The brokers and where they listen.
@@ -58,6 +60,15 @@ impl TopicLook {
     /// Whether every leader has said that: nothing comes to a partition without one, and everything may to one whose leader is silent.
     fn is_told(&self, of: fn(&Extent) -> Option<i64>) -> bool {
         self.extents.iter().zip(&self.info.partitions).all(|(extent, partition)| of(extent).is_some() || partition.leader.is_none())
+    }
+
+    /// Whether records were deleted since `before`: then its size does not tell what came.
+    fn has_shrunk(&self, before: Option<&TopicLook>) -> bool {
+        let shrank = |(then, now): (&Extent, &Extent)| {
+            let has_moved = then.offsets.zip(now.offsets).is_some_and(|((then, _), (now, _))| then < now);
+            has_moved || then.bytes.zip(now.bytes).is_some_and(|(then, now)| now < then)
+        };
+        before.is_some_and(|before| before.info.id == self.info.id && before.extents.iter().zip(&self.extents).any(shrank))
     }
 }
 
@@ -158,6 +169,7 @@ impl Picture {
             .map(|topic| TopicRow::of(before.and_then(|before| before.topics.get(&topic.info.name)), topic, seconds))
             .collect();
         topics.sort_by(|a, b| order(b.records_per_second).total_cmp(&order(a.records_per_second)).then_with(|| a.name.cmp(&b.name)));
+        let seconds = before.map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64()).filter(|seconds| 0.0 < *seconds);
         let mut groups: Vec<GroupRow> = now
             .groups
             .iter()
@@ -166,7 +178,9 @@ impl Picture {
         groups.sort_by(|a, b| b.look.lag.cmp(&a.look.lag).then_with(|| a.name.cmp(&b.name)));
         let is_told = |of| before.into_iter().chain([now]).flat_map(|look| look.topics.values()).all(|topic| topic.is_told(of));
         let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second)).filter(|_| is_told(Extent::end));
-        let bytes_per_second = sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_told(|extent| extent.bytes));
+        let has_shrunk = |(name, now): (&TopicName, &TopicLook)| now.has_shrunk(before.and_then(|before| before.topics.get(name)));
+        let is_known = is_told(|extent| extent.bytes) && !now.topics.iter().any(has_shrunk);
+        let bytes_per_second = sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_known);
         let nodes = match &now.local {
             Some(status) => status.nodes.iter().map(NodeRow::of_node).collect(),
             None => now.brokers.iter().map(|(id, address)| NodeRow::of_broker(*id, address, now)).collect(),
@@ -289,7 +303,7 @@ impl TopicRow {
             records: whole(|extent| extent.offsets.map(|(start, end)| (end - start).get())),
             records_per_second: grown(Extent::end),
             bytes: whole(|extent| extent.bytes),
-            bytes_per_second: grown(|extent| extent.bytes),
+            bytes_per_second: grown(|extent| extent.bytes).filter(|_| !now.has_shrunk(before)),
         }
     }
 
@@ -406,6 +420,7 @@ pub mod tests {
         };
         Look {
             at: Duration::from_secs(seconds),
+            groups_at: Duration::from_secs(seconds),
             controller: Some(id(2)),
             brokers: [(id(1), "h:1".to_owned()), (id(2), "h:2".to_owned())].into(),
             held: [(id(1), Held { led: 1, synced: 1, all: 1 })].into(),
@@ -432,6 +447,20 @@ pub mod tests {
         assert_eq!(picture.title, "2 brokers  2 partitions, 0 lack a replica  255 records/s  1.0 KiB/s");
         assert_eq!(picture.json()["topics"][0]["records_per_second"], 250.0);
         assert_eq!(picture.json()["groups"][1]["read_per_second"], 20.0);
+    }
+
+    #[test]
+    fn what_retention_has_left_is_no_rate() {
+        let before = look(0, vec![topic("a", 100, 1000, &[1]), topic("b", 0, 0, &[1])], &[]);
+        for (start, bytes) in [(50, 1010), (0, 900)] {
+            let (name, mut now) = topic("a", 200, bytes, &[1]);
+            now.extents[0].offsets = Offset::new(start).zip(Offset::new(200));
+            let picture = Picture::of(Some(&before), &look(1, vec![(name, now), topic("b", 1, 9, &[1])], &[]));
+            assert_eq!(
+                (picture.topics[0].bytes_per_second, picture.bytes_per_second, picture.records_per_second),
+                (None, None, Some(101.0))
+            );
+        }
     }
 
     #[test]
