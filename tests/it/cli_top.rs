@@ -154,3 +154,15 @@ fn failover_is_measured_and_nothing_is_lost() {
     let refused = place.command(&["bench", "failover", "-b", "h:1"]).output().unwrap();
     assert_eq!(refused.status.code(), Some(2), "{refused:?}");
 }
+
+/// All are due at once, so the last has waited for all the others.
+#[test]
+fn a_record_that_is_sent_late_counts_from_when_it_was_due() {
+    let node = Node::start();
+    for verb in ["produce", "latency"] {
+        let words = ["bench", verb, "--rate", "1000000000", "-c", "30000", "--json", "-X", "buffer.memory=20000", "-X", "batch.size=1000"];
+        let measured: Value = serde_json::from_slice(&ok(&node, &words, b"")).unwrap();
+        let (mean_ms, seconds) = (measured["latency_ms"]["mean"].as_f64().unwrap(), measured["seconds"].as_f64().unwrap());
+        assert!(seconds * 1000.0 < mean_ms * 20.0, "{verb}: {measured}");
+    }
+}

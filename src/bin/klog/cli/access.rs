@@ -74,7 +74,8 @@ pub const QUOTA: Verb = Verb {
     more: "Limits by Kafka's names: producer_byte_rate and consumer_byte_rate (bytes a second), request_percentage (of one thread's time), \
            controller_mutation_rate (partitions made or deleted a second); of addresses connection_creation_rate.\n\n\
            They hold on each broker. Of several that fit a client the most special counts: user and client id together, then the user, \
-           then the client id.",
+           then the client id. As in Kafka a rate is taken over the last 11 s: a client whose single requests are worth seconds of its \
+           quota gets more than that.",
     examples: &[
         ("klog quota set --user alice producer_byte_rate=1048576", "1 MiB a second"),
         ("klog quota set --client-defaults request_percentage=200", "two threads for each client id"),

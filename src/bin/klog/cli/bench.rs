@@ -15,7 +15,8 @@ const COMPRESSION: Flag = one("compression", "CODEC", "none, gzip, snappy, lz4 o
 pub const VERB: Verb = Verb {
     name: "bench",
     about: "Measure brokers: records in, records out, and how long they take",
-    more: "Values are random letters, so compression gains little. Percentiles come from an HdrHistogram of every record.",
+    more: "Values are random letters, so compression gains little. Percentiles come from an HdrHistogram of every record. \
+           Under --rate, a record that cannot be sent in time counts from when it was due.",
     examples: &[
         ("klog bench produce --size 1000 -z lz4", "a million records of 1000 bytes"),
         ("klog cluster run -n 1 -- klog bench latency", "against a node for this one command"),
@@ -26,7 +27,7 @@ pub const VERB: Verb = Verb {
         Verb {
             name: "produce",
             about: "How many records a second are stored, and when each is acknowledged",
-            more: "",
+            more: "With --acks 0 a record counts when it has left: nobody says whether it was stored.",
             examples: &[("klog bench produce --size 1000 -z lz4 --acks 1", "a million records of 1000 bytes")],
             flags: &[
                 TOPIC,
@@ -71,7 +72,7 @@ pub const VERB: Verb = Verb {
             name: "failover",
             about: "How long writes stand still when the node that leads a partition is killed",
             more: "Records are written without pause to a partition with three replicas, acks=all. Each round kills its leader (SIGKILL), \
-                   tells the longest time between two acknowledgements around that, starts the node again and waits until all replicas are \
+                   tells the longest time between two acknowledgements around that (1/rate of it is between any two), starts the node again and waits until all replicas are \
                    in sync. In the end every acknowledged record has to be in the log once, in order.",
             examples: &[("klog bench failover --rounds 10", "with three nodes of its own, which go away")],
             flags: &[

@@ -44,7 +44,8 @@ const CREATE: Verb = Verb {
 const LIST: Verb = Verb {
     name: "list",
     about: "List topics with their records and sizes",
-    more: "Records are counted by offsets: markers of transactions, aborted records and what compaction took are among them.",
+    more: "Records are counted by offsets: markers of transactions, aborted records and what compaction took are among them. \
+           A size is that of all replicas.",
     examples: &[("klog topic list -r 'order.*'", "those whose names begin so"), ("klog topic list --names --no-headers", "a name a line")],
     flags: &[
         TOPICS,

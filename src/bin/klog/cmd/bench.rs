@@ -22,7 +22,11 @@ use crate::session::{self, LEADERLESS_MAX, Session};
 use crate::signals::Stop;
 
 /// The longest time that a histogram tells apart, in microseconds.
-const LATENCY_MAX_US: u64 = 60_000_000;
+const LATENCY_MAX_US: u64 = 86_400_000_000;
+/// How late a timer may ring. That is none of the brokers' doing.
+const TIMER_SLACK: Duration = Duration::from_millis(2);
+/// So many records are sent before it is looked what has come.
+const BURST_MAX: usize = 1024;
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
 /// A value that carries the mark of its run and its time has at least so many bytes.
 const STAMP_BYTES: usize = 16;
@@ -77,6 +81,11 @@ impl Load {
         }
         self.rate = rate;
         Ok(self)
+    }
+
+    /// When the record of that number is to be sent, where there is a rate.
+    fn due(&self, began: Instant, number: u64) -> Option<Instant> {
+        self.rate.map(|rate| began + Duration::from_secs_f64(number as f64 / f64::from(rate)))
     }
 }
 
@@ -144,13 +153,14 @@ impl Place {
         let producer = self.session.enter(|| Producer::new(&self.session.client, move |deliveries| lock(&shared).take(deliveries, began)));
         let mut writer = self.session.wait(producer.topic(&self.topic))?;
         let mut progress = talk.progress("produced", Some(load.count), Unit::Records);
-        let mut pushed = 0;
+        let (mut pushed, started) = (0, Instant::now());
         while pushed < load.count && !self.stop.asked() {
-            if let Some(rate) = load.rate {
-                self.pace(began, pushed, rate, || producer.nudge());
+            let due = load.due(started, pushed);
+            if let Some(due) = due {
+                self.pace(due, || producer.nudge());
             }
             let value = value_at(&letters, load.size, pushed);
-            writer.push_blocking(&NewRecord { value: Some(value), ..NewRecord::default() }, micros(began))?;
+            writer.push_blocking(&NewRecord { value: Some(value), ..NewRecord::default() }, stamp(began, due))?;
             pushed += 1;
             if pushed % 1024 == 0 {
                 progress.set(pushed);
@@ -172,8 +182,7 @@ impl Place {
     }
 
     /// Waits until the next record is due.
-    fn pace(&mut self, began: Instant, pushed: u64, rate: u32, idle: impl Fn()) {
-        let due = began + Duration::from_secs_f64(pushed as f64 / f64::from(rate));
+    fn pace(&mut self, due: Instant, idle: impl Fn()) {
         if Instant::now() < due {
             idle();
             let stop = &mut self.stop;
@@ -272,15 +281,18 @@ impl Place {
         // Others may write to the topic too.
         let (mark, started) = (fastrand::u64(..).to_be_bytes(), Instant::now());
         while arrived + lock(&tally).failed < load.count && !self.stop.asked() {
-            let due = started + Duration::from_secs_f64(pushed as f64 / f64::from(load.rate.unwrap_or(1000)));
-            if pushed < load.count && due <= Instant::now() {
-                let mut value = value_at(&letters, load.size, pushed).to_vec();
-                value[..STAMP_BYTES].copy_from_slice([mark, micros(began).to_be_bytes()].as_flattened());
-                writer.push_blocking(&NewRecord { value: Some(&value), ..NewRecord::default() }, micros(began))?;
-                writer.nudge();
+            let next = |pushed| load.due(started, pushed).filter(|_| pushed < load.count);
+            let before = pushed;
+            for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_MAX) {
+                let (mut value, stamp) = (value_at(&letters, load.size, pushed).to_vec(), stamp(began, Some(due)));
+                value[..STAMP_BYTES].copy_from_slice([mark, stamp.to_be_bytes()].as_flattened());
+                writer.push_blocking(&NewRecord { value: Some(&value), ..NewRecord::default() }, stamp)?;
                 pushed += 1;
             }
-            let wait = if pushed < load.count { due.saturating_duration_since(Instant::now()) } else { Duration::from_millis(200) };
+            if before < pushed {
+                writer.nudge();
+            }
+            let wait = next(pushed).map_or(Duration::from_millis(200), |due| due.saturating_duration_since(Instant::now()));
             if let Some(event) = self.session.wait(consumer.poll(wait))? {
                 each_record(event, |value| {
                     if let Some(sent) = value.strip_prefix(&mark).and_then(<[u8]>::first_chunk) {
@@ -321,7 +333,7 @@ fn each_record(event: Event, mut see: impl FnMut(&[u8]) -> ControlFlow<()>) -> a
 }
 
 impl Tally {
-    /// The tag of a record is when it was handed over.
+    /// The tag of a record is its [`stamp`].
     fn take(&mut self, deliveries: &Deliveries, began: Instant) {
         match deliveries.outcome() {
             Ok(_) => {
@@ -384,6 +396,13 @@ impl Outcome {
 
 fn histogram() -> anyhow::Result<Histogram<u64>> {
     Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("a histogram")
+}
+
+/// From when a record's latency counts, in microseconds since `began`: from now, but one that is late has waited since it was `due`. Otherwise
+/// a broker that holds the sender up would hide that in the very records that it delays (coordinated omission).
+fn stamp(began: Instant, due: Option<Instant>) -> u64 {
+    let late = due.map_or(0, |due| micros(due + TIMER_SLACK));
+    micros(began).saturating_sub(late)
 }
 
 fn micros(since: Instant) -> u64 {

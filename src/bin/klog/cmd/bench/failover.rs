@@ -304,7 +304,9 @@ fn show(rounds: &[Round], written: &Written, seen: &[u64], talk: Talk) -> anyhow
     let in_order = seen.is_sorted();
     let mut pauses: Vec<u64> = rounds.iter().map(|round| u64::try_from(round.paused.as_millis()).unwrap_or(u64::MAX)).collect();
     pauses.sort_unstable();
-    let (median, longest) = (pauses.get(pauses.len() / 2).copied().unwrap_or(0), pauses.last().copied().unwrap_or(0));
+    let pause = |at: usize| pauses.get(at).copied().unwrap_or(0);
+    let last = pauses.len().saturating_sub(1);
+    let (median, longest) = (pause(last / 2).midpoint(pause(last.div_ceil(2))), pause(last));
     if talk.json {
         let round = |round: &Round| {
             json!({ "leader": round.leader.get(), "paused_ms": round.paused.as_millis() as u64,
