@@ -38,6 +38,8 @@ struct Load<'a> {
 struct Follows {
     /// As the second replica, which leads when the first is gone.
     next_count: isize,
+    /// The same, in the topic that is being placed.
+    topic_next_count: isize,
     all_count: isize,
 }
 
@@ -59,14 +61,20 @@ impl<'a> Placement<'a> {
         leader.topic_leaders_count += change;
         for (i, id) in replicas.iter().enumerate().skip(1) {
             let follows = leader.followers.entry(*id).or_default();
-            follows.next_count += if i == 1 { change } else { 0 };
+            if i == 1 {
+                follows.next_count += change;
+                follows.topic_next_count += change;
+            }
             follows.all_count += change;
         }
     }
 
     /// Begins a topic whose partitions so far have these preferred leaders: its own are spread first, those of all topics second.
     pub fn begin_topic(&mut self, leaders: impl Iterator<Item = BrokerId>) {
-        self.nodes.values_mut().for_each(|load| load.topic_leaders_count = 0);
+        for load in self.nodes.values_mut() {
+            load.topic_leaders_count = 0;
+            load.followers.values_mut().for_each(|follows| follows.topic_next_count = 0);
+        }
         for leader in leaders {
             self.nodes.entry(leader).and_modify(|load| load.topic_leaders_count += 1);
         }
@@ -75,6 +83,12 @@ impl<'a> Placement<'a> {
     /// How many nodes there are.
     pub fn nodes_count(&self) -> usize {
         self.nodes.len()
+    }
+
+    /// Whether another of `others` is in that node's rack.
+    pub fn shares_rack<'o>(&self, id: BrokerId, mut others: impl Iterator<Item = &'o BrokerId>) -> bool {
+        let rack_of = |id: &BrokerId| self.nodes.get(id)?.rack;
+        rack_of(&id).is_some_and(|rack| others.any(|other| *other != id && rack_of(other) == Some(rack)))
     }
 
     /// Whether a node of that id is there.
@@ -92,8 +106,8 @@ impl<'a> Placement<'a> {
         self.extend(&[], &[], replicas_count, |_| true)
     }
 
-    /// `replicas_count` replicas for a partition that had those `before`: first those that are `kept`, then nodes that are `allowed`. `None`
-    /// where there are not so many.
+    /// `replicas_count` replicas for a partition that had those `before`: those of them that are `kept`, and nodes that are `allowed`, first in
+    /// the places of the others: who comes for a leader leads. `None` where there are not so many.
     pub fn extend(
         &mut self,
         before: &[BrokerId],
@@ -103,7 +117,11 @@ impl<'a> Placement<'a> {
     ) -> Option<Vec<BrokerId>> {
         // Beyond that nothing is to be had, however large the number.
         let seats_count = Some(replicas_count).filter(|count| *count <= kept.len() + self.nodes.len())?;
-        self.fill(before, (0..seats_count).map(|seat| kept.get(seat).copied()).collect(), allowed)
+        let mut free = kept.len()..seats_count;
+        let seats = before.iter().map(|id| kept.contains(id).then_some(*id));
+        let mut seats: Vec<Option<BrokerId>> = seats.filter(|seat| seat.is_some() || free.next().is_some()).collect();
+        seats.resize(seats_count, None);
+        self.fill(before, seats, allowed)
     }
 
     /// The same replicas with another node in the place of one; `None` where none is free.
@@ -114,7 +132,7 @@ impl<'a> Placement<'a> {
 
     fn fill(&mut self, before: &[BrokerId], mut seats: Vec<Option<BrokerId>>, allowed: impl Fn(BrokerId) -> bool) -> Option<Vec<BrokerId>> {
         while let Some(seat) = seats.iter().position(Option::is_none) {
-            seats[seat] = Some(self.best_for(&seats, seat, &allowed)?);
+            seats[seat] = Some(self.best_for(&seats, seat, before.is_empty(), &allowed)?);
         }
         let replicas: Vec<BrokerId> = seats.into_iter().flatten().collect();
         self.count(before, -1);
@@ -123,17 +141,18 @@ impl<'a> Placement<'a> {
     }
 
     /// The leader goes where fewest lead, followers where fewest replicas are, other racks first. Of those that are alike who follows that
-    /// leader least, or all that a node leads would go to one other when it dies.
-    fn best_for(&self, seats: &[Option<BrokerId>], seat: usize, allowed: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
+    /// leader least, or all that a node leads would go to one other when it dies. In a new topic that counts more than who has fewest: a
+    /// node that was just added would be second everywhere.
+    fn best_for(&self, seats: &[Option<BrokerId>], seat: usize, is_new: bool, allowed: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
         let leader = seats.first().and_then(|leader| self.nodes.get(&(*leader)?));
         let free = self.nodes.iter().filter(|(id, _)| !seats.contains(&Some(**id)) && allowed(**id));
         let best = free.min_by_key(|(id, load)| {
-            let has_rack = |other: &BrokerId| self.nodes.get(other).is_some_and(|other| other.rack == load.rack);
-            let rack_is_used = load.rack.is_some() && seats.iter().flatten().any(has_rack);
+            let rack_is_used = self.shares_rack(**id, seats.iter().flatten());
             let leaders_count = if seat == 0 { (load.topic_leaders_count, load.leaders_count) } else { (0, 0) };
             let follows = leader.and_then(|leader| leader.followers.get(id)).copied().unwrap_or_default();
             let follows_count = if seat == 1 { follows.next_count } else { follows.all_count };
-            (!load.is_active, rack_is_used, leaders_count, load.replicas_count, follows_count, **id)
+            let heir_count = if is_new && seat == 1 { follows.topic_next_count } else { 0 };
+            (!load.is_active, rack_is_used, leaders_count, heir_count, load.replicas_count, follows_count, **id)
         });
         best.map(|(id, _)| *id)
     }
@@ -167,6 +186,16 @@ mod tests {
             }
             assert!(heirs.values().all(|count| *count <= 30), "{nodes_count} nodes, {replicas_count} replicas: {heirs:?}");
         }
+    }
+
+    #[test]
+    fn a_node_that_is_new_is_not_the_heir_of_all() {
+        let ids = [1, 2, 3, 4].map(|id| BrokerId::new(id).expect("positive"));
+        let mut placement = Placement::new(ids.iter().map(|id| Host { id: *id, rack: None, is_active: true }), [&ids[..3]; 60].into_iter());
+        placement.begin_topic(std::iter::empty());
+        let placed: Vec<Vec<BrokerId>> = (0..24).filter_map(|_| placement.place(3)).collect();
+        assert_eq!(ids.map(|id| placed.iter().filter(|replicas| replicas[1] == id).count()), [6; 4]);
+        assert!(placed.iter().all(|replicas| replicas.contains(&ids[3])), "it has room for all");
     }
 
     #[test]

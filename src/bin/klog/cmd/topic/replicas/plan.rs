@@ -13,21 +13,28 @@ pub struct Present<'a> {
     pub leader: Option<BrokerId>,
 }
 
-/// `count` replicas on brokers of `allowed`: those that the partition has stay in their order, and others are placed behind them. `None` where
-/// there are not so many.
+/// `count` replicas on brokers of `allowed`: those that the partition has stay in their order, and others come for those that go, or behind them.
+/// `None` where there are not so many.
 pub fn choose(placement: &mut Placement<'_>, present: Present<'_>, count: usize, allowed: &BTreeSet<BrokerId>) -> Option<Vec<BrokerId>> {
     let mut kept: Vec<BrokerId> = present.replicas.iter().copied().filter(|id| allowed.contains(id)).collect();
     while count < kept.len() {
-        kept.remove(last_to_need(&kept, present));
+        kept.remove(last_to_need(placement, &kept, present));
     }
     placement.extend(present.replicas, &kept, count, |id| allowed.contains(&id))
 }
 
-/// The place in `chosen` of the one that can best be spared: the last one that is not in sync, else the last one that does not lead.
-fn last_to_need(chosen: &[BrokerId], present: Present<'_>) -> usize {
+/// The place in `chosen` of the one that can best be spared: the last one that is not in sync, else the last follower whose rack has
+/// another, else the last follower.
+fn last_to_need(placement: &Placement<'_>, chosen: &[BrokerId], present: Present<'_>) -> usize {
     let lags = |id: &BrokerId| !present.in_sync.contains(id);
     let follows = |id: &BrokerId| present.leader != Some(*id);
-    chosen.iter().rposition(lags).or_else(|| chosen.iter().rposition(follows)).unwrap_or(chosen.len() - 1)
+    let doubles = |id: &BrokerId| follows(id) && placement.shares_rack(*id, chosen.iter());
+    chosen
+        .iter()
+        .rposition(lags)
+        .or_else(|| chosen.iter().rposition(doubles))
+        .or_else(|| chosen.iter().rposition(follows))
+        .unwrap_or(chosen.len() - 1)
 }
 
 #[cfg(test)]
@@ -61,9 +68,20 @@ mod tests {
         check(&[1], &[1], 3, all, Some(&[1, 4, 2]));
         check(&[3, 1], &[3, 1], 1, all, Some(&[3]));
         check(&[3, 1, 2], &[3, 2], 2, all, Some(&[3, 2]));
-        check(&[1, 3], &[1, 3], 2, &[2, 3, 4], Some(&[3, 2]));
         check(&[1, 3], &[1, 3], 2, &[4], None);
         check(&[1, 9], &[1], 2, all, Some(&[1, 4]));
+    }
+
+    #[test]
+    fn who_comes_for_another_has_that_one_s_place() {
+        check(&[1, 3], &[1, 3], 2, &[2, 3, 4], Some(&[2, 3]));
+        check(&[1, 3], &[1, 3], 1, &[2, 3, 4], Some(&[3]));
+        check(&[1, 3], &[1, 3], 3, &[2, 3, 4], Some(&[2, 3, 4]));
+    }
+
+    #[test]
+    fn fewer_replicas_stay_in_as_many_racks_as_they_can() {
+        check(&[2, 1, 3], &[1, 2, 3], 2, &[1, 2, 3, 4], Some(&[2, 3]));
     }
 
     /// The second replicas that partitions get, one after the other, which have one each, on `leaders`.
