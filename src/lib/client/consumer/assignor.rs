@@ -47,8 +47,9 @@ pub(super) fn assign(assignor: Assignor, members: &[Member], partitions_count: &
         Assignor::RoundRobin => round_robin(&members, partitions_count, &mut assignment),
         Assignor::Sticky => sticky(&members, partitions_count, &claims(&members, had_by_data), &mut assignment),
         Assignor::CooperativeSticky => {
-            sticky(&members, partitions_count, &claims(&members, had_by_subscription), &mut assignment);
-            leave_with_owner(&members, &mut assignment);
+            let claims = claims(&members, had_by_subscription);
+            sticky(&members, partitions_count, &claims, &mut assignment);
+            leave_with_owner(&members, &claims, &mut assignment);
         }
     }
     assignment
@@ -177,7 +178,8 @@ fn balance(readers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assignmen
         let step = by_load.iter().find_map(|from| {
             let owned = assignment.get(from)?;
             // The last partitions go first: those that stay are the lowest, as the other assignors have it.
-            owned.iter().rev().find_map(|tp| {
+            let mut topic = None;
+            owned.iter().rev().filter(|tp| topic.replace(&tp.topic) != Some(&tp.topic)).find_map(|tp| {
                 let to = least_loaded(readers.get(&tp.topic), assignment)?;
                 let gain = assignment.get(&to).map_or(0, BTreeSet::len) + 1 < owned.len();
                 gain.then(|| (from.clone(), to, tp.clone()))
@@ -189,12 +191,13 @@ fn balance(readers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assignmen
     }
 }
 
-/// What another member reads now it must give up first: it is given out in the round after (KIP-429).
-fn leave_with_owner(members: &[&Member], assignment: &mut Assignment) {
+/// What another member reads now it must give up first: it is given out in the round after (KIP-429). Whose claim counts has it
+/// already.
+fn leave_with_owner(members: &[&Member], claims: &BTreeMap<TopicPartition, String>, assignment: &mut Assignment) {
     for member in members {
         for (other, partitions) in assignment.iter_mut() {
             if *other != member.id {
-                partitions.retain(|tp| !member.subscription.owned.contains(tp));
+                partitions.retain(|tp| !member.subscription.owned.contains(tp) || claims.get(tp) == Some(other));
             }
         }
     }
@@ -339,6 +342,14 @@ mod tests {
         let assigned = assign(Assignor::CooperativeSticky, &members, &counts(&[4]));
         assert_eq!(assigned.get("a").map(BTreeSet::len), Some(2));
         assert_eq!(assigned.get("b").map(BTreeSet::len), Some(0));
+    }
+
+    #[test]
+    fn an_older_claim_takes_nothing_from_who_reads_it() {
+        let owned = |count| partitions(&topic(0), count).collect::<BTreeSet<_>>();
+        let mut members = [("a", 3), ("b", 6)].map(|(id, count)| member(id, &[0], owned(count), Assignor::CooperativeSticky));
+        members[0].subscription.generation = Some(9);
+        assert_eq!(assign(Assignor::CooperativeSticky, &members, &counts(&[6]))["a"], owned(3));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! who holds what just now.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::rc::Rc;
 
 use super::super::cluster::Slot;
@@ -112,12 +113,11 @@ fn uniform_alike(topics: &BTreeMap<TopicId, i32>, members: &[Wants<'_>]) -> Vec<
 /// Members read different things: what nobody has goes to the one with the least, then partitions move as long as that evens things out.
 fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[Wants<'_>]) -> Vec<BTreeSet<Slot>> {
     let mut shares: Vec<BTreeSet<Slot>> = vec![BTreeSet::new(); members.len()];
-    let mut holders: BTreeMap<Slot, usize> = BTreeMap::new();
+    let mut held: BTreeSet<Slot> = BTreeSet::new();
     for (at, member) in members.iter().enumerate() {
         for slot in member.has {
             let exists = topics.get(&slot.0).is_some_and(|count| slot.1.get() < *count);
-            if exists && member.topics.contains(&slot.0) && !holders.contains_key(slot) {
-                holders.insert(*slot, at);
+            if exists && member.topics.contains(&slot.0) && held.insert(*slot) {
                 shares[at].insert(*slot);
             }
         }
@@ -133,29 +133,36 @@ fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[Wants<'_>]) -> Vec<BTreeS
     let least = |shares: &[BTreeSet<Slot>], readers: &[usize]| readers.iter().copied().min_by_key(|at| shares[*at].len());
     for (topic, readers) in &order {
         for slot in partitions(**topic, topics[*topic]) {
-            if !holders.contains_key(&slot)
+            if !held.contains(&slot)
                 && let Some(at) = least(&shares, readers)
             {
-                holders.insert(slot, at);
                 shares[at].insert(slot);
             }
         }
     }
     // Each move makes two shares more alike, so this ends.
-    let mut has_moved = true;
-    while has_moved {
-        has_moved = false;
-        for (slot, holder) in &mut holders {
-            let Some(to) = readers.get(&slot.0).and_then(|readers| least(&shares, readers)) else { continue };
-            if shares[to].len() + 1 < shares[*holder].len() {
-                shares[*holder].remove(slot);
-                shares[to].insert(*slot);
-                *holder = to;
-                has_moved = true;
-            }
-        }
-    }
+    while even_out(&mut shares, |shares, topic| least(shares, readers.get(topic)?)) {}
     shares
+}
+
+/// Moves partitions to whom `least` names for their topic, where that one has at least two less. Who has most gives first, or others would give
+/// what they have to be given again. Tells whether any has moved.
+fn even_out(shares: &mut [BTreeSet<Slot>], least: impl Fn(&[BTreeSet<Slot>], &TopicId) -> Option<usize>) -> bool {
+    let mut givers: BTreeSet<(usize, usize)> = shares.iter().map(BTreeSet::len).zip(0..).collect();
+    // Behind what each could not give: nothing is looked at twice.
+    let (mut behind, mut has_moved) = (vec![Bound::Unbounded; shares.len()], false);
+    while let Some((count, from)) = givers.pop_last() {
+        let taker = |slot: &Slot| Some((*slot, least(shares, &slot.0).filter(|to| shares[*to].len() + 1 < count)?));
+        let Some((slot, to)) = shares[from].range((behind[from], Bound::Unbounded)).find_map(taker) else { continue };
+        if givers.remove(&(shares[to].len(), to)) {
+            givers.insert((shares[to].len() + 1, to));
+        }
+        givers.insert((count - 1, from));
+        shares[from].remove(&slot);
+        shares[to].insert(slot);
+        (behind[from], has_moved) = (Bound::Excluded(slot), true);
+    }
+    has_moved
 }
 
 #[cfg(test)]
@@ -214,6 +221,19 @@ mod tests {
             &[(&[1], &[]), (&[1, 2], &[(1, 0), (1, 1), (1, 2)])],
             &[&[(1, 0), (1, 1), (1, 2)], &[(2, 0), (2, 1), (2, 2)]],
         );
+    }
+
+    #[test]
+    fn uniform_moves_nothing_among_those_that_were_there_when_one_comes() {
+        let topics: BTreeMap<TopicId, i32> = (0..10).map(|n| (topic(n), 200)).collect();
+        let assign = |has: &[BTreeSet<Slot>]| {
+            let reads = |n: u8| Rc::new((0..10).filter(|t| *t != n % 10).map(topic).collect());
+            Assignor::Uniform.assign(&topics, &(0..).zip(has).map(|(n, has)| Wants { name: "", topics: reads(n), has }).collect::<Vec<_>>())
+        };
+        let mut before = assign(&vec![BTreeSet::new(); 30]);
+        before.push(BTreeSet::new());
+        let after = assign(&before);
+        assert_eq!((after[30].len(), before.iter().zip(&after).map(|(had, has)| had.difference(has).count()).sum()), (64, 64));
     }
 
     proptest! {
