@@ -3184,7 +3184,7 @@ _klog() {
                     return 0
                     ;;
                 --partitioner)
-                    COMPREPLY=($(compgen -W "murmur2 consistent random sticky" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "murmur2 consistent consistent_random fnv1a random sticky" -- "${cur}"))
                     return 0
                     ;;
                 --compression)

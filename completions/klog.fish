@@ -79,8 +79,10 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -s K -l key-delimiter
 complete -c klog -n "__fish_klog_using_subcommand produce" -s D -l delimiter -d 'What ends a record [default: \\n]' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s H -l header -d 'A header of every record; NAME alone is null, NAME= is empty' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s p -l partition -d 'The partition of every record' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l partitioner -d 'Who chooses the partition [default: murmur2, as Java does]' -r -f -a "murmur2\t''
+complete -c klog -n "__fish_klog_using_subcommand produce" -l partitioner -d 'Who chooses the partition [default: murmur2, as Java does; kcat has consistent_random]' -r -f -a "murmur2\t''
 consistent\t''
+consistent_random\t''
+fnv1a\t''
 random\t''
 sticky\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd, with :LEVEL for gzip and zstd' -r

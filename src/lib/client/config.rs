@@ -89,6 +89,10 @@ pub enum Partitioner {
     Murmur2,
     /// By the CRC-32 of the key, as librdkafka's `consistent` does; no key counts as an empty one.
     Consistent,
+    /// The same, but records with an empty key or none are spread: `consistent_random`, the default of librdkafka and so of kcat.
+    ConsistentRandom,
+    /// By the FNV-1a hash of the key, as sarama and librdkafka's `fnv1a_random` do; records without a key are spread.
+    Fnv1a,
     /// At random, whatever the key.
     Random,
     /// One partition for a batch, then another, whatever the key.
@@ -338,6 +342,8 @@ impl Partitioner {
         Some(match text {
             "murmur2" | "murmur2_random" => Partitioner::Murmur2,
             "consistent" => Partitioner::Consistent,
+            "consistent_random" => Partitioner::ConsistentRandom,
+            "fnv1a" | "fnv1a_random" => Partitioner::Fnv1a,
             "random" => Partitioner::Random,
             "sticky" => Partitioner::Sticky,
             _ => return None,

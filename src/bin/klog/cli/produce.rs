@@ -41,9 +41,11 @@ pub const VERB: Verb = Verb {
         many("header", "NAME=VALUE", "A header of every record; NAME alone is null, NAME= is empty").short('H'),
         switch("null", "An empty value is null; unlike kcat's, an empty key stays one").short('Z'),
         one("partition", "N", "The partition of every record").short('p'),
-        one("partitioner", "HOW", "Who chooses the partition [default: murmur2, as Java does]").choices(&[
+        one("partitioner", "HOW", "Who chooses the partition [default: murmur2, as Java does; kcat has consistent_random]").choices(&[
             "murmur2",
             "consistent",
+            "consistent_random",
+            "fnv1a",
             "random",
             "sticky",
         ]),

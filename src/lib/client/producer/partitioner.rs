@@ -1,9 +1,17 @@
 //! Which partition a record goes to when nobody chose one.
 //! Owns the hash functions of Kafka and librdkafka; must never know brokers.
 
+use std::time::{Duration, Instant};
+
 use crate::client::config::Partitioner;
 
-/// The choices of one writer: deterministic but for its seed.
+/// Records that come slowly fill no batch: they move on after so many bytes, as Java's do, where those took [`SLOW`].
+const STEP_BYTES: usize = 16 << 10;
+const SLOW: Duration = Duration::from_millis(100);
+/// What a record takes in a batch beside its key and value, at least.
+const RECORD_BYTES_MIN: usize = 7;
+
+/// The choices of one writer: deterministic but for its seed and its speed.
 #[derive(Clone, Debug)]
 pub struct Chooser {
     partitioner: Partitioner,
@@ -11,13 +19,14 @@ pub struct Chooser {
     random: u64,
     stuck_to: usize,
     stuck_bytes: usize,
+    stuck_since: Instant,
     batch_bytes: usize,
 }
 
 impl Chooser {
     /// A chooser that stays with a partition for `batch_bytes` where there is no key to go by.
     pub fn new(partitioner: Partitioner, seed: u64, batch_bytes: usize) -> Chooser {
-        Chooser { partitioner, random: seed | 1, stuck_to: usize::MAX, stuck_bytes: 0, batch_bytes }
+        Chooser { partitioner, random: seed | 1, stuck_to: usize::MAX, stuck_bytes: 0, stuck_since: Instant::now(), batch_bytes }
     }
 
     /// The partition, below `count`, of a record of about `bytes_len`: one of `led` where the key does not say which.
@@ -30,21 +39,27 @@ impl Chooser {
         match (self.partitioner, key) {
             (Partitioner::Murmur2, Some(key)) => murmur2_partition(key, count),
             (Partitioner::Consistent, key) => consistent_partition(key.unwrap_or_default(), count),
+            (Partitioner::ConsistentRandom, Some(key @ [_, ..])) => consistent_partition(key, count),
+            (Partitioner::Fnv1a, Some(key)) => fnv1a_partition(key, count),
             (Partitioner::Random, _) => led[self.draw(led.len())],
-            (Partitioner::Murmur2, None) | (Partitioner::Sticky, _) => led[self.stick(bytes_len, led.len())],
+            (Partitioner::Murmur2 | Partitioner::ConsistentRandom | Partitioner::Fnv1a | Partitioner::Sticky, _) => {
+                led[self.stick(bytes_len + RECORD_BYTES_MIN, led.len())]
+            }
         }
     }
 
     fn stick(&mut self, bytes_len: usize, count: usize) -> usize {
         self.stuck_bytes += bytes_len;
-        if count <= self.stuck_to || self.batch_bytes < self.stuck_bytes {
+        // The clock is read once a step.
+        let is_slow = self.stuck_bytes % STEP_BYTES < bytes_len && SLOW < self.stuck_since.elapsed();
+        if count <= self.stuck_to || self.batch_bytes < self.stuck_bytes || is_slow {
             let last = self.stuck_to;
             self.stuck_to = self.draw(count);
             // Another one than before, so that load spreads even by chance.
             if self.stuck_to == last {
                 self.stuck_to = (last + 1) % count;
             }
-            self.stuck_bytes = bytes_len;
+            (self.stuck_bytes, self.stuck_since) = (bytes_len, Instant::now());
         }
         self.stuck_to
     }
@@ -67,6 +82,12 @@ fn consistent_partition(key: &[u8], count: usize) -> usize {
     let mut crc = flate2::Crc::new();
     crc.update(key);
     crc.sum() as usize % count
+}
+
+/// librdkafka's `rd_kafka_msg_partitioner_fnv1a`: FNV-1a of 32 bits, whose sign is dropped as sarama drops it.
+fn fnv1a_partition(key: &[u8], count: usize) -> usize {
+    let hash = key.iter().fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
+    hash.cast_signed().unsigned_abs() as usize % count
 }
 
 /// Kafka's `Utils.murmur2` (MurmurHash2 with its seed).
@@ -96,7 +117,7 @@ mod tests {
     /// What Kafka's own `UtilsTest.testMurmur2` asks.
     #[test]
     fn murmur2_as_kafka_has_it() {
-        let cases: [(&[u8], i32); 8] = [
+        let cases: [(&[u8], i32); 7] = [
             (b"21", -973_932_308),
             (b"foobar", -790_332_482),
             (b"a-little-bit-long-string", -985_981_536),
@@ -104,7 +125,6 @@ mod tests {
             (b"lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
             (b"abc", 479_470_107),
             (b"", 275_646_681),
-            (b"abcd", murmur2(b"abcd").cast_signed()),
         ];
         for (key, hash) in cases {
             assert_eq!(murmur2(key).cast_signed(), hash, "{}", String::from_utf8_lossy(key));
@@ -116,6 +136,25 @@ mod tests {
         // The check value of CRC-32/ISO-HDLC is 0xcbf43926.
         assert_eq!(consistent_partition(b"123456789", 1_000_000_007), 0xcbf4_3926 % 1_000_000_007);
         assert_eq!(consistent_partition(b"", 7), 0);
+    }
+
+    /// Where librdkafka 2.16 has put these keys.
+    #[test]
+    fn keys_go_where_librdkafka_puts_them() {
+        for (name, expected) in [("fnv1a_random", [49, 0, 90, 52, 19]), ("consistent_random", [80, 41, 59, 30, 17])] {
+            let mut chooser = Chooser::new(Partitioner::parse(name).expect("is known"), 1, 0);
+            assert_eq!(["a", "foobar", "key-1", "kafka", "xxxxxxx"].map(|key| chooser.choose(Some(key.as_bytes()), 1, 97, &[5])), expected);
+            assert_eq!(chooser.choose(None, 1, 97, &[5]), 5);
+        }
+    }
+
+    #[test]
+    fn records_that_come_slowly_move_on_before_they_would_fill_a_batch() {
+        let mut chooser = Chooser::new(Partitioner::Murmur2, 42, 1 << 20);
+        let first = chooser.choose(None, 0, 2, &[0, 1]);
+        chooser.stuck_since -= 2 * SLOW;
+        let stay_count = (0..STEP_BYTES).take_while(|_| chooser.choose(None, 0, 2, &[0, 1]) == first).count();
+        assert_eq!(stay_count + 1, STEP_BYTES / RECORD_BYTES_MIN);
     }
 
     #[test]
