@@ -653,3 +653,11 @@ fn a_mirror_that_follows_does_not_go_on_with_another_cluster() {
     ok(&from, &["topic", "create", "new"], b"");
     mirror.says("another cluster has taken the target's place");
 }
+
+#[test]
+fn a_target_that_holds_everything_up_is_told_of() {
+    let (from, to) = (Node::start(), Watched::start());
+    ok(&from, &["produce", "t"], b"x\n");
+    let _held = to.holds(ApiKey::Produce);
+    Follower::start(from.address(), &to.node).says("the target is slow to take some records");
+}

@@ -8,6 +8,7 @@ mod placement;
 mod positions;
 mod shown;
 mod time;
+mod turns;
 mod voting;
 
 #[cfg(test)]
@@ -21,4 +22,5 @@ pub use placement::{Host, Placement};
 pub use positions::{LeaderEpoch, Offset, RecordCount, Sequence};
 pub use shown::{shown_key, visible};
 pub use time::{Clock, SystemClock, Tick, WallMs};
+pub(crate) use turns::Turns;
 pub use voting::Voting;

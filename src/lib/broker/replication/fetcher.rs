@@ -21,7 +21,7 @@ use crate::wire::error::ErrorCode;
 use super::super::connection::SHARE_THREAD_AFTER;
 use super::super::node::Node;
 use super::super::partition::{Copied, CopyError, Heard, Partition};
-use super::session::{Asked, Key, Limits, Session, one_off};
+use super::session::{Asked, Key, Limits, Session};
 
 /// The version of Fetch that followers speak: it names a replica's registration.
 const FETCH_VERSION: i16 = 17;
@@ -265,7 +265,7 @@ impl Fetcher {
     async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) {
         self.flush().await;
         let asked: BTreeMap<Key, Asked> = fresh.iter().filter_map(|key| Some((*key, *self.wanted.get(key)?))).collect();
-        let request: FetchRequest = one_off(asked.iter(), &self.limits(0));
+        let request: FetchRequest = self.session.one_off(&asked, &self.limits(0));
         // If that fails the waiting fetch fails too.
         let calling = self.node.peers.call(self.leader, Lane::Control, FETCH_VERSION, &request);
         if let Ok(Ok(response)) = tokio::time::timeout(FRESH_MAX, calling).await {
@@ -285,6 +285,9 @@ impl Fetcher {
                 let Some(key) = key(topic.topic_id, answer.partition_index) else { continue };
                 let (Some(asked), Some(followed)) = (asked.get(&key), self.followed.get(&key)) else { continue };
                 self.note_taken(&followed.partition, &answer);
+                if answer.records.bytes().is_some_and(|records| !records.is_empty()) {
+                    self.session.served(key);
+                }
                 let copied = self.copied(Arc::clone(&followed.partition), *asked, answer).await;
                 match copied {
                     Ok(Copied::Ignored) => _ = self.ask(key),

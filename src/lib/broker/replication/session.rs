@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::replica::CopyAsk;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, Turns};
 use crate::wire::api::k01_fetch::{
     FetchRequest, FetchResponse, RequestForgottenTopicsData, RequestPartition, RequestReplicaState, RequestTopic,
 };
@@ -37,20 +37,24 @@ pub(super) struct Session {
     id: i32,
     epoch: i32,
     told: BTreeMap<Key, Asked>,
+    /// A leader turns the order of the partitions that are in a session; that of all others is ours to turn.
+    turns: Turns<Key>,
 }
 
 impl Session {
     /// The next request: everything where the session is new, else what differs from what the leader was told.
     pub(super) fn request(&mut self, wanted: &BTreeMap<Key, Asked>, changed: &BTreeSet<Key>, limits: &Limits) -> FetchRequest {
-        let mut request = one_off([].into_iter(), limits);
+        let mut request = self.one_off(&BTreeMap::new(), limits);
+        self.turns.prune(wanted.len(), |key| wanted.contains_key(key));
         (request.session_id, request.session_epoch) = (self.id, self.epoch);
         if self.id == 0 {
             self.told.clone_from(wanted);
-            request.topics = topics(wanted.iter(), limits);
+            request.topics = self.in_turn(wanted, limits);
             return request;
         }
         let differs = |key: &&Key| wanted.contains_key(*key) && self.told.get(*key) != wanted.get(*key);
-        let news: Vec<_> = changed.iter().filter(differs).filter_map(|key| Some((key, wanted.get(key)?))).collect();
+        let mut news: Vec<_> = changed.iter().filter(differs).filter_map(|key| Some((key, wanted.get(key)?))).collect();
+        news.sort_by_cached_key(|(key, _)| (!self.told.contains_key(key)).then(|| self.turns.place(key)));
         request.topics = topics(news.iter().copied(), limits);
         self.told.extend(news.into_iter().map(|(key, asked)| (*key, *asked)));
         for key in changed.iter().filter(|key| !wanted.contains_key(*key)) {
@@ -90,19 +94,34 @@ impl Session {
 
     /// Forgets the session: the next request names everything.
     pub(super) fn restart(&mut self) {
-        *self = Session::default();
+        (self.id, self.epoch) = (0, 0);
+        self.told.clear();
     }
-}
 
-/// A request that belongs to no session.
-pub(super) fn one_off<'a>(asked: impl Iterator<Item = (&'a Key, &'a Asked)>, limits: &Limits) -> FetchRequest {
-    FetchRequest {
-        replica_state: RequestReplicaState { replica_id: limits.me.get(), replica_epoch: limits.broker_epoch.map_or(-1, BrokerEpoch::get) },
-        max_wait_ms: limits.wait_ms,
-        min_bytes: limits.bytes_min,
-        max_bytes: limits.bytes_max,
-        topics: topics(asked, limits),
-        ..FetchRequest::default()
+    /// Records of a partition came, in the order of the answer.
+    pub(super) fn served(&mut self, key: Key) {
+        self.turns.served(key);
+    }
+
+    /// A request that belongs to no session.
+    pub(super) fn one_off(&self, asked: &BTreeMap<Key, Asked>, limits: &Limits) -> FetchRequest {
+        FetchRequest {
+            replica_state: RequestReplicaState {
+                replica_id: limits.me.get(),
+                replica_epoch: limits.broker_epoch.map_or(-1, BrokerEpoch::get),
+            },
+            max_wait_ms: limits.wait_ms,
+            min_bytes: limits.bytes_min,
+            max_bytes: limits.bytes_max,
+            topics: self.in_turn(asked, limits),
+            ..FetchRequest::default()
+        }
+    }
+
+    fn in_turn(&self, asked: &BTreeMap<Key, Asked>, limits: &Limits) -> Vec<RequestTopic> {
+        let mut asked: Vec<_> = asked.iter().collect();
+        asked.sort_by_cached_key(|(key, _)| self.turns.place(key));
+        topics(asked.into_iter(), limits)
     }
 }
 
@@ -173,6 +192,19 @@ mod tests {
         let third = session.request(&wanted(&[(0, 8), (2, 0)]), &all, &limits());
         assert_eq!((third.session_epoch, named(&third).len()), (2, 0));
         assert_eq!(third.forgotten_topics_data.iter().map(|topic| topic.partitions.clone()).collect::<Vec<_>>(), [vec![1]]);
+    }
+
+    /// Throttled partitions leave the session whenever they rest.
+    #[test]
+    fn who_was_served_comes_last_where_the_leader_does_not_see_to_that() {
+        let (mut session, both, all) = (Session::default(), wanted(&[(0, 5), (1, 6)]), (0..2).map(key).collect());
+        session.served(key(0));
+        assert_eq!(named(&session.one_off(&both, &limits())), [(1, 6), (0, 5)]);
+        session.restart();
+        assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
+        assert!(session.answered(&FetchResponse { session_id: 9, ..FetchResponse::default() }));
+        session.request(&BTreeMap::new(), &all, &limits());
+        assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A fetch session with one broker (KIP-227): after the first request only what changed is asked for.
 //! Owns which partitions the broker remembers and at which position; must never know sockets or records.
 
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, Turns, Uuid};
 use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestPartition, RequestTopic};
 use crate::wire::error::ErrorCode;
 
@@ -27,8 +27,7 @@ pub(super) struct Session {
     by_id: bool,
     /// In order.
     known: Vec<(TopicPartition, Ask)>,
-    /// The partition that records came of last.
-    served: Option<TopicPartition>,
+    turns: Turns<TopicPartition>,
 }
 
 /// The part of a request that a session decides.
@@ -84,9 +83,9 @@ impl Session {
         // Brokers serve partitions in the order of asking until the answer is full. Where there is a session they turn that order themselves.
         if self.epoch == 0 {
             (fresh, gone) = (wanted.iter().collect(), Vec::new());
-            let behind = fresh.partition_point(|(tp, _)| self.served.as_ref().is_some_and(|served| tp <= served));
-            fresh.rotate_left(behind);
+            fresh.sort_by_cached_key(|(tp, _)| self.turns.place(tp));
         }
+        self.turns.prune(wanted.len(), |tp| wanted.binary_search_by(|(other, _)| other.cmp(tp)).is_ok());
         let asked = Asked {
             session_id: self.id,
             session_epoch: self.epoch,
@@ -100,7 +99,7 @@ impl Session {
 
     /// Records of a partition came, in the order of the answer.
     pub(super) fn served(&mut self, tp: &TopicPartition) {
-        self.served = Some(tp.clone());
+        self.turns.served(tp.clone());
     }
 
     /// What an answer means for the next request. Gives whether its partitions can be used.
@@ -237,7 +236,8 @@ mod tests {
         let all = wanted(&[(0, 5), (1, 6), (2, 7)], 1);
         session.ask(&all);
         assert!(session.on_answer(ErrorCode::None, 0));
-        for (served, next) in [(0, [1, 2, 0]), (1, [2, 0, 1]), (2, [0, 1, 2])] {
+        // In the end the last one has got what room the first has left.
+        for (served, next) in [(0, [1, 2, 0]), (1, [2, 0, 1]), (2, [0, 1, 2]), (0, [1, 2, 0]), (2, [1, 0, 2])] {
             session.served(all.keys().nth(served).expect("is there"));
             assert_eq!(seen(&session.ask(&all)).2.iter().map(|(partition, _)| *partition).collect::<Vec<i32>>(), next);
         }

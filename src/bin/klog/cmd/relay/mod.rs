@@ -29,6 +29,8 @@ use trail::Trail;
 const POLL: Duration = Duration::from_millis(200);
 /// How long a transaction is open: readers of the target wait for its end.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
+/// How long records are waited for in silence.
+const STALL_TOLD_AFTER: Duration = Duration::from_secs(10);
 /// Each record comes once and in order, none that was aborted, and all that are left where some were deleted before they were read.
 pub const PROPERTIES: Own<'static> = Own {
     defaults: &[],
@@ -252,7 +254,7 @@ impl<'a> Relay<'a> {
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
                 Some(Event::Remade(tps)) => {
                     // Where its earlier records went, the last of which may be under way, says nothing of these.
-                    self.to.wait(self.producer.flush())?;
+                    self.flush()?;
                     lock(&self.ledger).trails.retain(|tp, _| !tps.contains(tp));
                     // One that was left meanwhile will be taken in from its start.
                     for tp in &tps - &self.partitions() {
@@ -288,15 +290,15 @@ impl<'a> Relay<'a> {
     fn write(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
         let tp = fetched.tp();
         let end = self.end(tp);
-        let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        if let Some(rewound) = fetched.rewound() {
+        if let Some(rewound) = fetched.rewound().filter(|_| self.writers.contains_key(&tp.topic)) {
             if self.positions.is_some() {
                 return Err(source_cut(tp, rewound.end).into());
             }
             // The last records from before the cut may be under way.
-            self.to.wait(self.producer.flush())?;
+            self.flush()?;
             lock(&self.ledger).trails.entry(tp.clone()).and_modify(|trail| trail.rewind(rewound.start));
         }
+        let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         place::tell_jump(self.talk, fetched, end);
         let (mut bytes, mut oldest) = (0, None);
         let flow = fetched.for_each(|record| {
@@ -430,10 +432,22 @@ impl<'a> Relay<'a> {
         sources.any(|source| self.without_target.contains(source) || self.has_remade_target(source))
     }
 
+    /// Waits for all that is under way. One partition without a leader holds up all others then, which is said.
+    fn flush(&self) -> Result<(), ClientError> {
+        self.to.wait(async {
+            let mut flushed = std::pin::pin!(self.producer.flush());
+            if let Ok(flushed) = tokio::time::timeout(STALL_TOLD_AFTER, &mut flushed).await {
+                return flushed;
+            }
+            self.talk.warn("the target is slow to take some records; all others wait for them, for delivery.timeout.ms at most");
+            flushed.await
+        })
+    }
+
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition
     /// is then, and the way there.
     pub fn settle(&mut self) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, Trail)>> {
-        self.to.wait(self.producer.flush())?;
+        self.flush()?;
         self.check()?;
         let ledger = lock(&self.ledger);
         let has_failed = |source| self.targets.get(source).is_some_and(|(target, _)| ledger.failures.contains_key(target));
@@ -469,7 +483,7 @@ impl<'a> Relay<'a> {
     /// After a failure: waits for what is under way, and gives how far partitions are stored, as [`Relay::settle`] does; not without
     /// idempotence, for then records behind a refused one may be stored. Those whose target has lost records are at their start.
     pub fn salvage(&mut self) -> BTreeMap<TopicPartition, (Offset, Trail)> {
-        let is_gapless = self.to.client.config().producer.is_idempotent() && self.to.wait(self.producer.flush()).is_ok();
+        let is_gapless = self.to.client.config().producer.is_idempotent() && self.flush().is_ok();
         let ledger = lock(&self.ledger);
         let came_to = |tp: &TopicPartition| Some((tp.clone(), self.settled(&ledger, tp, ledger.trails.get(tp)?.source_end()?)));
         let anew = ledger.cut.iter().map(|tp| (tp.clone(), (Offset::ZERO, Trail::default())));
