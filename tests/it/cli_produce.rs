@@ -477,3 +477,11 @@ fn input_that_cannot_be_read_on_leaves_the_counts_told() {
     assert_eq!((output.status.code(), &told["records"], &told["errors"][0]["code"]), (Some(1), &1.into(), &"bad_input".into()));
     assert_eq!(told["bytes"], 3);
 }
+
+#[test]
+fn records_that_come_slowly_linger_where_that_is_asked_for() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "--rate", "20", "-X", "linger.ms=50000"], b"a\nb\nc\n");
+    let stored = fs::read(node.data().join(format!("t-0/{:020}.log", 0))).unwrap();
+    assert_eq!(klog::wire::records::BatchView::first(&stored).unwrap().header().records_count, 3);
+}

@@ -133,6 +133,8 @@ fn settings_that_could_not_hold_are_refused() {
             &["group.consumer.min.session.timeout.ms=1", "group.consumer.session.timeout.ms=5000"],
             "more than consumer.heartbeat.interval.ms",
         ),
+        (&["group.min.session.timeout.ms=2000000"], "must not be more than group.max.session.timeout.ms"),
+        (&["default.replication.factor=0"], "at least 1"),
         (&["group.consumer.assignors=com.example.Mine"], "one of: uniform, range"),
         (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
         (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "klog has no com.example"),

@@ -106,8 +106,12 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// `enable.idempotence`: no batch is stored twice, and order holds through retries. See [`ProducerConfig::is_idempotent`].
     pub idempotence: bool,
-    /// `compression.type`, with `:level`, or `compression.gzip.level` and `compression.zstd.level`.
+    /// `compression.type`, with `:level`.
     pub compression: Codec,
+    /// `compression.gzip.level`, for where that names none.
+    pub gzip_level: Option<i32>,
+    /// `compression.zstd.level`, likewise.
+    pub zstd_level: Option<i32>,
     /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
     pub batch_bytes: usize,
     /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, and up to 100 while hundreds of partitions
@@ -255,6 +259,15 @@ impl ProducerConfig {
     pub fn is_idempotent(&self) -> bool {
         self.idempotence && self.acks == Acks::All
     }
+
+    /// The codec with its level, whichever property has said that.
+    pub fn codec(&self) -> Codec {
+        match self.compression {
+            Codec::Gzip(None) => Codec::Gzip(self.gzip_level),
+            Codec::Zstd(None) => Codec::Zstd(self.zstd_level),
+            codec => codec,
+        }
+    }
 }
 
 impl Default for ProducerConfig {
@@ -263,6 +276,8 @@ impl Default for ProducerConfig {
             acks: Acks::All,
             idempotence: true,
             compression: Codec::None,
+            gzip_level: None,
+            zstd_level: None,
             batch_bytes: 512 << 10,
             linger: None,
             buffer_bytes: 64 << 20,

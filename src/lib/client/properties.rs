@@ -104,36 +104,17 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "compression.gzip.level",
         expects: "1 to 9, for compression.type gzip",
-        apply: |c, v| {
-            let level = v.parse().ok().filter(|level| (1..=9).contains(level))?;
-            if matches!(c.producer.compression, Codec::Gzip(_) | Codec::None) {
-                c.producer.compression = Codec::Gzip(Some(level));
-            }
-            Some(())
-        },
+        apply: |c, v| put(&mut c.producer.gzip_level, v.parse().ok().filter(|level| (1..=9).contains(level)).map(Some)),
     },
     Property {
         key: "compression.type",
         expects: "none, gzip, snappy, lz4 or zstd, gzip and zstd also as gzip:level and zstd:level",
-        apply: |c, v| {
-            c.producer.compression = match (Codec::parse(v)?, c.producer.compression) {
-                // The level has a property of its own, which may come first.
-                (Codec::Gzip(None), same @ Codec::Gzip(_)) | (Codec::Zstd(None), same @ Codec::Zstd(_)) => same,
-                (codec, _) => codec,
-            };
-            Some(())
-        },
+        apply: |c, v| put(&mut c.producer.compression, Codec::parse(v)),
     },
     Property {
         key: "compression.zstd.level",
         expects: "-131072 to 22, for compression.type zstd",
-        apply: |c, v| {
-            let level = v.parse().ok().filter(|level| (-131_072..=22).contains(level))?;
-            if matches!(c.producer.compression, Codec::Zstd(_) | Codec::None) {
-                c.producer.compression = Codec::Zstd(Some(level));
-            }
-            Some(())
-        },
+        apply: |c, v| put(&mut c.producer.zstd_level, v.parse().ok().filter(|level| (-131_072..=22).contains(level)).map(Some)),
     },
     Property {
         key: "default.api.timeout.ms",
@@ -233,7 +214,14 @@ pub const PROPERTIES: &[Property] = &[
         apply: |c, v| put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024))),
     },
     Property { key: "reconnect.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff_max, ms(v)) },
-    Property { key: "reconnect.backoff.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff, ms(v)) },
+    Property {
+        key: "reconnect.backoff.ms",
+        expects: MS,
+        apply: |c, v| {
+            c.reconnect_backoff_max = c.reconnect_backoff_max.max(ms(v)?);
+            put(&mut c.reconnect_backoff, ms(v))
+        },
+    },
     Property { key: "request.timeout.ms", expects: MS, apply: |c, v| put(&mut c.request_timeout, ms(v)) },
     Property { key: "retries", expects: "a count, 0 to 4294967295", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
     Property { key: "retry.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff_max, ms(v)) },
@@ -398,6 +386,7 @@ mod tests {
     fn properties_by_kafkas_names() {
         assert_eq!(check("linger.ms", "20").expect("known").producer.linger, Some(Duration::from_millis(20)));
         assert_eq!(check("compression.type", "zstd:19").expect("known").producer.compression, Codec::Zstd(Some(19)));
+        assert_eq!(check("reconnect.backoff.ms", "3000").expect("known").reconnect_backoff_max, Duration::from_secs(3));
         assert!(!check("acks", "1").expect("known").producer.is_idempotent());
         let day = OffsetReset::ByDuration(Duration::from_secs(86_400));
         assert_eq!(check("auto.offset.reset", "by_duration:P1D").expect("known").consumer.offset_reset, day);
@@ -428,9 +417,10 @@ mod tests {
     #[test]
     fn a_level_may_come_before_its_codec() {
         let mut config = check("compression.gzip.level", "9").expect("known");
+        assert_eq!(config.producer.codec(), Codec::None, "by itself it turns nothing on");
         config.set("compression.type", "gzip").expect("known");
         config.set("compression.zstd.level", "3").expect("is for another codec");
-        assert_eq!(config.producer.compression, Codec::Gzip(Some(9)));
+        assert_eq!(config.producer.codec(), Codec::Gzip(Some(9)));
     }
 
     #[test]

@@ -222,7 +222,17 @@ impl BrokerConfig {
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: set };
         BrokerConfig::check_together(&layers)?;
-        let groups = BrokerConfig::read(&layers).group_consumer;
+        let config = BrokerConfig::read(&layers);
+        let (low, high) = (i64::from(config.group_session_ms_min), i64::from(config.group_session_ms_max));
+        if high < low {
+            return Err(ConfigError::Conflict {
+                low_name: "group.min.session.timeout.ms",
+                low,
+                high_name: "group.max.session.timeout.ms",
+                high,
+            });
+        }
+        let groups = config.group_consumer;
         let defaults = keys(Scope::Group).flat_map(|key| key.synonyms.iter().map(move |default| (key.name, default.name)));
         defaults.filter_map(|(of, name)| Some((of, name, set.get(name)?))).try_for_each(|(of, name, text)| {
             groups.check(of, text).map_err(|error| match error {

@@ -356,7 +356,7 @@ impl Log {
             sources.push(Source { base, end, bytes_len, aborted_count, file, made });
         }
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
-        let enough = topic.min_cleanable_dirty_ratio * all as f64 <= dirty as f64;
+        let enough = topic.min_cleanable_dirty_ratio * (all as f64) < dirty as f64;
         if dirty == 0 || !(enough || late) {
             return Ok(None);
         }

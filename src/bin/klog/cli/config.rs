@@ -13,7 +13,7 @@ pub const CONFIG: Verb = Verb {
     more: "Settings of topics: klog topic config.",
     examples: &[
         ("klog config get log.retention.ms", "what each broker has, and from where"),
-        ("klog config set log.cleaner.threads=2", "for all brokers, while they run"),
+        ("klog config set log.retention.ms=86400000", "for all brokers, while they run"),
     ],
     flags: &[],
     verbs: &[

@@ -209,7 +209,7 @@ impl Accumulator {
 
     /// How batches are packed: with `otherwise` where `compression.type` names no codec.
     pub(super) fn options(&self, otherwise: Compression) -> BatchOptions {
-        let (compression, level) = match self.config.compression {
+        let (compression, level) = match self.config.codec() {
             Codec::None => (otherwise, None),
             Codec::Gzip(level) => (Compression::Gzip, level),
             Codec::Snappy => (Compression::Snappy, None),

@@ -261,6 +261,7 @@ fn what_is_to_be_compacted_soon_does_not_wait_for_a_full_segment() {
         log.segments_count()
     };
     assert_eq!([0, 1000, 1001].map(|after_ms| append(&mut log, after_ms)), [1, 1, 2]);
+    assert!(log.compact_job(WallMs(NOW.0 + 1000), log.end()).expect("no job").is_none(), "no share is more than all");
     let job = log.compact_job(WallMs(NOW.0 + 1001), log.end()).expect("a job").expect("is due");
     job.run(|made| log.compacted(made)).expect("runs");
     assert_eq!([1500, 2002].map(|after_ms| append(&mut log, after_ms)), [2, 3]);

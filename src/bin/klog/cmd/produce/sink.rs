@@ -263,9 +263,11 @@ impl<'a> Sink<'a> {
         Err(Failure { message, ..failure }.into())
     }
 
-    /// No more input for now: what waits is sent.
+    /// No more input for now: what waits is sent, unless somebody has said for how long it is to wait.
     pub fn nudge(&self) {
-        self.producer.nudge();
+        if self.session.client.config().producer.linger.is_none() {
+            self.producer.nudge();
+        }
     }
 
     /// Lets out what `-T` and `--failed` have of the records so far.
@@ -281,7 +283,7 @@ impl<'a> Sink<'a> {
     pub fn catch_up(&mut self, stop: &StopFd) {
         self.let_out();
         if let Some(onlooker) = &self.onlooker {
-            onlooker.catch_up(stop, || self.nudge());
+            onlooker.catch_up(stop, || self.producer.nudge());
         }
     }
 
