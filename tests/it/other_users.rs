@@ -88,4 +88,8 @@ fn no_cluster_lives_in_a_folder_that_anybody_could_have_put_there() {
     fs::set_permissions(place.path(""), Permissions::from_mode(0o1777)).unwrap();
     place.cluster("up -n 1 -d --port auto").bad(1, &["belongs to another user"]);
     assert!(crate::cluster_local::is_empty(&place.clusters().join("dev")));
+    fs::create_dir_all(place.path("ours/node-1")).unwrap();
+    fs::write(place.clusters().join("dev/data"), place.path("ours").as_os_str().as_encoded_bytes()).unwrap();
+    place.cluster("rm -y").bad(1, &["belongs to another user"]);
+    assert!(place.path("ours/node-1").exists() && !place.clusters().join("dev/lock").exists());
 }

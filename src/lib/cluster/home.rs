@@ -138,6 +138,7 @@ impl Home {
 
     /// Waits for the turn to change this cluster, whose folder is there.
     pub async fn turn(&self) -> Result<Turn, ClusterError> {
+        check_not_planted(&self.folder).map_err(at(&self.folder))?;
         let path = self.folder.join(LOCK);
         let end = Instant::now() + TURN_MAX;
         loop {
@@ -176,14 +177,14 @@ impl Home {
 
     /// The state as its file has it, which may have been written for another folder.
     pub(super) fn read_as_written(&self) -> Result<Option<ClusterState>, ClusterError> {
+        // What is in it names processes to signal, and files to write and to remove.
+        check_not_planted(&self.folder).map_err(at(&self.folder))?;
         let path = self.folder.join(STATE);
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Ok(None),
             Err(error) => return Err(at(&path)(error)),
         };
-        // It names processes to signal and files to write.
-        check_not_planted(&self.folder).map_err(at(&self.folder))?;
         let state: ClusterState =
             serde_json::from_slice(&text).map_err(|error| ClusterError::StateFile { path, reason: error.to_string() })?;
         Ok(Some(state).filter(|state| !state.nodes.is_empty()))
