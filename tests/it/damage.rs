@@ -600,6 +600,7 @@ fn a_wrong_offset_deletes_no_segments() {
         let data = Data::of_segments();
         if may_have_gaps {
             fs::remove_file(data.file(0, "gapless")).unwrap();
+            fs::write(data.file(9, "log"), "").unwrap();
         }
         write_at(&data.file(3, "log"), 2 * 300_073 + byte, &[0x40]);
         // What an interrupted start has noted of a later segment changes nothing.

@@ -111,9 +111,12 @@ impl Listing {
         if self.is_indexed(folder, base) {
             return Some(next);
         }
-        let last = self.segments.keys().next_back().copied();
-        let is_uncompacted = |later: Offset| Some(later) == last || self.gapless_from.is_some_and(|from| from <= later);
-        self.segments.range(next..).find(|(later, lens)| 0 < lens.log && is_uncompacted(**later)).map(|(later, _)| *later)
+        let is_behind_note = |later: Offset, lens: &FileLens| 0 < lens.log && self.gapless_from.is_some_and(|from| from <= later);
+        self.segments
+            .range(next..)
+            .find(|(later, lens)| is_behind_note(**later, lens))
+            .or(self.segments.last_key_value())
+            .map(|(later, _)| *later)
     }
 }
 
