@@ -25,8 +25,8 @@ use crate::signals::Stop;
 const LATENCY_MAX_US: u64 = 86_400_000_000;
 /// How late a timer may ring. That is none of the brokers' doing.
 const TIMER_SLACK: Duration = Duration::from_millis(2);
-/// So many records are sent before it is looked what has come.
-const BURST_MAX: usize = 1024;
+/// So many bytes are sent, or one record, before it is looked what has come.
+const BURST_BYTES: usize = 64 << 10;
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
 /// A value that carries the mark of its run and its time has at least so many bytes.
 const STAMP_BYTES: usize = 16;
@@ -283,7 +283,7 @@ impl Place {
         while arrived + lock(&tally).failed < load.count && !self.stop.asked() {
             let next = |pushed| load.due(started, pushed).filter(|_| pushed < load.count);
             let before = pushed;
-            for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_MAX) {
+            for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_BYTES.div_ceil(load.size)) {
                 let (mut value, stamp) = (value_at(&letters, load.size, pushed).to_vec(), stamp(began, Some(due)));
                 value[..STAMP_BYTES].copy_from_slice([mark, stamp.to_be_bytes()].as_flattened());
                 writer.push_blocking(&NewRecord { value: Some(&value), ..NewRecord::default() }, stamp)?;
