@@ -141,8 +141,8 @@ impl<'a> Placement<'a> {
     }
 
     /// The leader goes where fewest lead, followers where fewest replicas are, other racks first. Of those that are alike who follows that
-    /// leader least, or all that a node leads would go to one other when it dies. In a new topic that counts more than who has fewest: a
-    /// node that was just added would be second everywhere.
+    /// leader least, or all that a node leads would go to one other when it dies. In a new topic that counts more than who has fewest,
+    /// where a third replica can make up for it: a node that was just added would be second everywhere.
     fn best_for(&self, seats: &[Option<BrokerId>], seat: usize, is_new: bool, allowed: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
         let leader = seats.first().and_then(|leader| self.nodes.get(&(*leader)?));
         let free = self.nodes.iter().filter(|(id, _)| !seats.contains(&Some(**id)) && allowed(**id));
@@ -151,7 +151,7 @@ impl<'a> Placement<'a> {
             let leaders_count = if seat == 0 { (load.topic_leaders_count, load.leaders_count) } else { (0, 0) };
             let follows = leader.and_then(|leader| leader.followers.get(id)).copied().unwrap_or_default();
             let follows_count = if seat == 1 { follows.next_count } else { follows.all_count };
-            let heir_count = if is_new && seat == 1 { follows.topic_next_count } else { 0 };
+            let heir_count = if is_new && seat == 1 && 2 < seats.len() { follows.topic_next_count } else { 0 };
             (!load.is_active, rack_is_used, leaders_count, heir_count, load.replicas_count, follows_count, **id)
         });
         best.map(|(id, _)| *id)
@@ -204,6 +204,12 @@ mod tests {
         check(&["", "", ""], 1, &[&[1], &[2], &[3], &[1]]);
         check(&["", "", ""], 2, &[&[1, 2], &[3, 1], &[2, 3], &[1, 3]]);
         check(&["", "", ""], 3, &[&[1, 2, 3], &[2, 1, 3], &[3, 1, 2]]);
+    }
+
+    #[test]
+    fn unequal_racks_give_no_node_more_replicas() {
+        let all = placed(&["a", "b", "c", "a"], 2, 120).concat();
+        assert!((1..=4).all(|id| all.iter().filter(|other| **other == id).count().abs_diff(60) <= 1));
     }
 
     #[test]
