@@ -19,14 +19,15 @@ pub struct Chooser {
     random: u64,
     stuck_to: usize,
     stuck_bytes: usize,
-    stuck_since: Instant,
+    /// When the last [`STEP_BYTES`] were full, or sticking began.
+    stepped_at: Instant,
     batch_bytes: usize,
 }
 
 impl Chooser {
     /// A chooser that stays with a partition for `batch_bytes` where there is no key to go by.
     pub fn new(partitioner: Partitioner, seed: u64, batch_bytes: usize) -> Chooser {
-        Chooser { partitioner, random: seed | 1, stuck_to: usize::MAX, stuck_bytes: 0, stuck_since: Instant::now(), batch_bytes }
+        Chooser { partitioner, random: seed | 1, stuck_to: usize::MAX, stuck_bytes: 0, stepped_at: Instant::now(), batch_bytes }
     }
 
     /// The partition, below `count`, of a record of about `bytes_len`: one of `led` where the key does not say which.
@@ -51,7 +52,7 @@ impl Chooser {
     fn stick(&mut self, bytes_len: usize, count: usize) -> usize {
         self.stuck_bytes += bytes_len;
         // The clock is read once a step.
-        let is_slow = self.stuck_bytes % STEP_BYTES < bytes_len && SLOW < self.stuck_since.elapsed();
+        let is_slow = self.stuck_bytes % STEP_BYTES < bytes_len && SLOW < std::mem::replace(&mut self.stepped_at, Instant::now()).elapsed();
         if count <= self.stuck_to || self.batch_bytes < self.stuck_bytes || is_slow {
             let last = self.stuck_to;
             self.stuck_to = self.draw(count);
@@ -59,7 +60,7 @@ impl Chooser {
             if self.stuck_to == last {
                 self.stuck_to = (last + 1) % count;
             }
-            (self.stuck_bytes, self.stuck_since) = (bytes_len, Instant::now());
+            (self.stuck_bytes, self.stepped_at) = (bytes_len, Instant::now());
         }
         self.stuck_to
     }
@@ -152,7 +153,7 @@ mod tests {
     fn records_that_come_slowly_move_on_before_they_would_fill_a_batch() {
         let mut chooser = Chooser::new(Partitioner::Murmur2, 42, 1 << 20);
         let first = chooser.choose(None, 0, 2, &[0, 1]);
-        chooser.stuck_since -= 2 * SLOW;
+        chooser.stepped_at -= 2 * SLOW;
         let stay_count = (0..STEP_BYTES).take_while(|_| chooser.choose(None, 0, 2, &[0, 1]) == first).count();
         assert_eq!(stay_count + 1, STEP_BYTES / RECORD_BYTES_MIN);
     }
