@@ -507,3 +507,23 @@ async fn without_acks_a_silent_broker_is_given_up_too() {
     tokio::time::timeout(LONG, producer.flush()).await.expect("every record has its outcome").unwrap();
     node.signal(Signal::SIGCONT);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fields_at_their_largest_and_least_do_no_harm() {
+    let node = Node::start();
+    crate::cli_records::ok(&node, &["topic", "create", "t"], b"");
+    let mut config = ClientConfig::new(node.address());
+    (config.request_timeout, config.metadata_age_max, config.producer.delivery_timeout) = (Duration::MAX, Duration::MAX, Duration::MAX);
+    (config.producer.linger, config.producer.in_flight_max) = (Some(Duration::MAX), 0);
+    (config.consumer.poll_interval_max, config.consumer.queued_bytes_max) = (Duration::MAX, 0);
+    let (client, topic) = (Client::connect(config).await.unwrap(), TopicName::new("t").unwrap());
+    let producer = Producer::new(&client, |_| ());
+    let partition = producer.topic(&topic).await.unwrap().push(&NewRecord::default(), 0).unwrap();
+    let mut consumer = Consumer::new(&client);
+    let passing = async {
+        producer.close().await.unwrap();
+        consumer.assign(&[(TopicPartition { topic, partition }, Position::Earliest)]).await.unwrap();
+        while !matches!(consumer.poll(Duration::MAX).await.unwrap(), Some(Event::Records(_))) {}
+    };
+    tokio::time::timeout(LONG, passing).await.unwrap();
+}

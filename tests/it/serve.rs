@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use klog::broker::{Server, ServerConfig};
 use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
@@ -409,4 +410,13 @@ fn a_name_is_listened_on_by_ipv4_whichever_it_has_first() {
     command.args(["sh", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\""]).arg(hosts).arg(env!("CARGO_BIN_EXE_klog"));
     let node = Node::open_through(command, &folder.path().join("data"), &["--listen", "both:0"]);
     assert!(node.address().starts_with("127.0.0.1:"), "{}", node.address());
+}
+
+/// With this one passed over, nobody would have to log in.
+#[tokio::test]
+async fn a_node_inside_a_program_refuses_a_misspelt_setting() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = [("sasl.enabled.mechanism".to_owned(), "PLAIN".to_owned())].into();
+    let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: folder.path().join("data"), settings, ..ServerConfig::default() };
+    assert!(Server::start(config).await.is_err_and(|error| error.to_string().contains("sasl.enabled.mechanism")));
 }

@@ -51,7 +51,8 @@ pub struct Advertised {
 pub struct ServerConfig {
     /// The node's number in its cluster.
     pub node_id: BrokerId,
-    /// `host:port` to listen on; port 0 takes a free one. `fd:N` is a listening socket that this process was started with at descriptor N.
+    /// `host:port` to listen on; port 0 takes a free one. `fd:N` is a listening socket that this process was started with at descriptor N:
+    /// the node closes it, so nobody else may own it.
     pub listen: String,
     /// What clients are told. `None` tells each client the address that it reached, and those of a cluster of several nodes where this one listens.
     pub advertise: Option<Advertised>,
@@ -59,7 +60,7 @@ pub struct ServerConfig {
     pub data: PathBuf,
     /// `host:port` (or `fd:N`) of `/metrics`, `/healthz` and `/readyz`; without it nothing of that is there, nor measured.
     pub http: Option<String>,
-    /// What was set at the start, broker keys by Kafka's names, each checked.
+    /// What was set at the start, broker keys by Kafka's names. The start fails for one that is unknown or not allowed.
     pub settings: Settings,
     /// The cluster that it is one of; a node without it is alone.
     pub cluster: Option<ClusterConfig>,
@@ -205,7 +206,8 @@ pub struct Server {
 
 impl Server {
     /// Opens the data folder, joins the cluster and begins to serve. In a cluster this takes until a majority of the voters runs.
-    /// Needs a tokio runtime around it; dropping the future ends the node.
+    /// Needs a tokio runtime around it; dropping the future ends the node. A node has the allocator give free memory back now and then, that
+    /// of the whole process; limits and signals are left to the program.
     pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
         Server::start_watched(config, |_| ()).await
     }
@@ -324,7 +326,7 @@ impl Server {
     }
 }
 
-/// Its threads and all that its connections began end too.
+/// Its threads and all that its connections began end too, a moment later: until then its data folder is in use.
 impl Drop for Server {
     fn drop(&mut self) {
         self.node.quorum.stop();

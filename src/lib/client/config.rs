@@ -270,6 +270,32 @@ impl ProducerConfig {
     }
 }
 
+/// The longest time that a property takes, some 49 days. A clock can count that far.
+pub(super) const DURATION_MAX: Duration = Duration::from_millis(u32::MAX as u64);
+
+impl ClientConfig {
+    /// With what was put into its fields brought within the ranges of their properties.
+    pub(super) fn bounded(mut self) -> ClientConfig {
+        let (producer, consumer) = (&mut self.producer, &mut self.consumer);
+        // With more under way than brokers remember, a batch that is sent again could be stored twice.
+        producer.in_flight_max = producer.in_flight_max.clamp(1, crate::types::limits::PRODUCER_BATCHES_KEPT);
+        consumer.queued_bytes_max = consumer.queued_bytes_max.max(1);
+        let waits = [
+            &mut self.request_timeout,
+            &mut self.api_timeout,
+            &mut self.leader_timeout,
+            &mut self.connect_timeout,
+            &mut self.metadata_age_max,
+        ];
+        let rests = [&mut self.reconnect_backoff, &mut self.reconnect_backoff_max, &mut self.retry_backoff, &mut self.retry_backoff_max];
+        let writing = [&mut producer.delivery_timeout, &mut producer.transaction_timeout].into_iter().chain(&mut producer.linger);
+        let member = [&mut consumer.session_timeout, &mut consumer.heartbeat_interval, &mut consumer.poll_interval_max];
+        let reading = [&mut consumer.auto_commit_interval, &mut consumer.fetch_wait_max];
+        waits.into_iter().chain(rests).chain(writing).chain(member).chain(reading).for_each(|time| *time = DURATION_MAX.min(*time));
+        self
+    }
+}
+
 impl Default for ProducerConfig {
     fn default() -> Self {
         ProducerConfig {

@@ -132,6 +132,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Client {
     /// Reaches a server of `bootstrap.servers` and learns the brokers. Fails within seconds where none can be reached.
+    /// Times beyond 49 days count as that, and the count of requests in flight as 1 to 5.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
         let client = Client::new(config);
         client.metadata(Topics::None).await?;
@@ -141,7 +142,7 @@ impl Client {
     /// A client that has not asked anybody yet.
     fn new(config: ClientConfig) -> Client {
         let shared = Shared {
-            config,
+            config: config.bounded(),
             tokens: Arc::default(),
             slots: Mutex::default(),
             cluster: RwLock::default(),

@@ -217,8 +217,9 @@ impl BrokerConfig {
         }
     }
 
-    /// Whether what is `set` for a start agrees with itself; what each one may be is checked before.
+    /// Whether what is `set` for a start is known, allowed, and agrees with itself.
     pub fn check(set: &Settings) -> Result<(), ConfigError> {
+        set.iter().try_for_each(|(name, text)| super::check(Scope::Broker, name, text).map(drop))?;
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: set };
         BrokerConfig::check_together(&layers)?;

@@ -108,7 +108,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// A consumer without partitions, with the settings of the client's [`ConsumerConfig`](super::ConsumerConfig).
+    /// A consumer without partitions, with the settings of the client's [`ConsumerConfig`](super::ConsumerConfig). Needs a tokio runtime around it.
     pub fn new(client: &Client) -> Consumer {
         let board = Arc::new(Board::new(client.config().consumer.clone()));
         let reader = tokio::spawn(Reader::new(client.clone(), Arc::clone(&board)).run()).abort_handle();
@@ -258,7 +258,7 @@ impl Consumer {
     /// The next thing that happens within `wait`; `None` where nothing does. It may be dropped while it waits.
     pub async fn poll(&mut self, wait: Duration) -> Result<Option<Event>, ClientError> {
         self.board.deal();
-        let until = Instant::now() + wait;
+        let until = Instant::now() + wait.min(super::config::DURATION_MAX);
         loop {
             if let Some(event) = self.board.take() {
                 return Ok(Some(event));

@@ -86,6 +86,8 @@ pub(super) struct Accumulator {
     pub(super) nudged: AtomicBool,
     pub(super) flushing: AtomicUsize,
     pub(super) closed: AtomicBool,
+    /// The sender is gone: what has no outcome gets none.
+    ended: AtomicBool,
     /// Why it can take nothing any more, where it did not end on purpose.
     pub(super) failed: OnceLock<ClientError>,
     spare: Mutex<Vec<Vec<u8>>>,
@@ -193,6 +195,7 @@ impl Accumulator {
             nudged: AtomicBool::new(false),
             flushing: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
+            ended: AtomicBool::new(false),
             failed: OnceLock::new(),
             spare: Mutex::default(),
             setback: Arc::default(),
@@ -359,18 +362,27 @@ impl Accumulator {
         *blocked -= 1;
     }
 
-    /// Waits until every batch has its outcome, sending open ones at once.
-    pub(super) async fn flush(&self) {
-        self.flushing.fetch_add(1, Ordering::AcqRel);
+    /// Waits until every batch has its outcome, sending open ones at once. Fails where some will have none.
+    pub(super) async fn flush(&self) -> Result<(), ClientError> {
+        let _flushing = Flushing::begin(&self.flushing);
         self.wake.notify_one();
         loop {
             let notified = self.idle.notified();
             if self.outstanding.load(Ordering::Acquire) == 0 {
-                break;
+                return Ok(());
+            }
+            if self.ended.load(Ordering::Acquire) {
+                return Err(self.why_closed());
             }
             notified.await;
         }
-        self.flushing.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// The sender is gone, whatever it had to do yet.
+    pub(super) fn end(&self) {
+        self.ended.store(true, Ordering::Release);
+        self.close();
+        self.idle.notify_waiters();
     }
 
     /// What is told to who still wants to write.
@@ -390,6 +402,22 @@ impl Accumulator {
     /// The queues that became non-empty since the last call.
     pub(super) fn announcements(&self) -> Vec<Arc<PartitionQueue>> {
         std::mem::take(&mut *lock(&self.announced))
+    }
+}
+
+/// Counts a flush for as long as somebody waits for it, who may give up.
+struct Flushing<'a>(&'a AtomicUsize);
+
+impl Flushing<'_> {
+    fn begin(count: &AtomicUsize) -> Flushing<'_> {
+        count.fetch_add(1, Ordering::AcqRel);
+        Flushing(count)
+    }
+}
+
+impl Drop for Flushing<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::AcqRel);
     }
 }
 

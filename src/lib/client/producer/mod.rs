@@ -138,7 +138,8 @@ pub struct TopicWriter {
 
 impl Producer {
     /// A producer with the settings of the client's [`ProducerConfig`](super::ProducerConfig). Every record's outcome goes to
-    /// `on_delivery`, in order within a partition; it is called in the background and must be quick.
+    /// `on_delivery`, in order within a partition; it is called in the background and must be quick. Where it panics, or the producer is
+    /// dropped, records that are under way get none. Needs a tokio runtime around it.
     pub fn new(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::GoOn)
     }
@@ -213,10 +214,10 @@ impl Producer {
         Arc::clone(&self.accumulator.setback)
     }
 
-    /// Sends everything now and waits until every record handed in before has its outcome.
+    /// Sends everything now and waits until every record has its outcome, also those that others push meanwhile. Whether they are stored is
+    /// told to `on_delivery` alone: this fails only where the background work has ended.
     pub async fn flush(&self) -> Result<(), ClientError> {
-        self.accumulator.flush().await;
-        Ok(())
+        self.accumulator.flush().await
     }
 
     /// Begins a transaction. Records that were pushed before wait for it.
@@ -236,7 +237,7 @@ impl Producer {
     /// [`Producer::abort`] is what is left. After [`ClientError::Fenced`] and [`ClientError::Undecided`] the producer can only be closed. Push nothing meanwhile.
     pub async fn commit(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
-        self.accumulator.flush().await;
+        self.accumulator.flush().await?;
         transactions.check()?;
         let ended = transactions.end(true).await;
         self.accumulator.wake.notify_one();
@@ -248,7 +249,7 @@ impl Producer {
     pub async fn abort(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         transactions.give_up().await;
-        self.accumulator.flush().await;
+        self.accumulator.flush().await?;
         let ended = transactions.end(false).await;
         self.accumulator.wake.notify_one();
         ended

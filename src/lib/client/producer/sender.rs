@@ -132,6 +132,15 @@ pub(super) enum Done {
     Answered(BrokerId, u64, Answered),
 }
 
+/// Its runtime may end, and the callback for deliveries may panic: nobody is to wait for it then.
+impl Drop for Sender {
+    fn drop(&mut self) {
+        self.accumulator.end();
+        let announced = self.accumulator.announcements();
+        announced.iter().chain(self.lanes.values().map(|lane| &lane.queue)).for_each(|queue| drop(queue.take_older(None)));
+    }
+}
+
 impl Sender {
     pub(super) fn new(client: Client, accumulator: Arc<Accumulator>, tell: Tell, transactions: Option<Arc<Transactions>>) -> Sender {
         let identity = match transactions.as_ref().and_then(|transactions| transactions.renewed()) {
@@ -162,14 +171,16 @@ impl Sender {
         let accumulator = Arc::clone(&self.accumulator);
         let mut refreshed = Instant::now();
         loop {
+            // Race: what was pushed before the end has been announced by now.
+            let is_closed = accumulator.closed.load(Ordering::Acquire);
             for queue in accumulator.announcements() {
                 let tp = queue.tp.clone();
                 self.lanes.entry(tp.clone()).or_insert_with(|| Lane::new(queue));
                 self.active.insert(tp);
             }
-            if accumulator.closed.load(Ordering::Acquire) {
+            if is_closed {
                 self.fail_all(&ClientError::Closed("producer"));
-                return abandon(self.transactions).await;
+                return abandon(self.transactions.take()).await;
             }
             let now = Instant::now();
             let age_max = self.client.config().metadata_age_max;

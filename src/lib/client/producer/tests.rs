@@ -117,3 +117,24 @@ async fn after_a_refusal_that_may_hide_a_stored_record_the_producer_is_somebody_
         assert_eq!(broker.heard(ApiKey::InitProducerId), identities, "{code}");
     }
 }
+
+#[tokio::test]
+async fn nobody_waits_for_a_sender_that_is_gone() {
+    let mut config = ClientConfig::new("127.0.0.1:1");
+    config.producer.delivery_timeout = Duration::ZERO;
+    let client = Client::new(config);
+    client.update(|known| *known = cluster(1, &[None]));
+    let producer = Producer::new(&client, |_| panic!("a fault of the program"));
+    let mut writer = producer.topic(&name()).await.expect("is known");
+    writer.push(&NewRecord::default(), 0).expect("is taken");
+    assert!(matches!(tokio::time::timeout(Duration::from_secs(30), producer.flush()).await, Ok(Err(ClientError::Closed(_)))));
+    assert!(matches!(writer.push(&NewRecord::default(), 1), Err(PushError::Closed)));
+}
+
+#[tokio::test]
+async fn a_flush_that_is_given_up_leaves_records_lingering_as_before() {
+    let (producer, mut writer) = writer(cluster(1, &[None])).await;
+    writer.push(&NewRecord::default(), 0).expect("is taken");
+    assert!(tokio::time::timeout(Duration::ZERO, producer.flush()).await.is_err());
+    assert_eq!(producer.accumulator.flushing.load(Ordering::Acquire), 0);
+}
