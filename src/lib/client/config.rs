@@ -115,7 +115,7 @@ pub struct ProducerConfig {
     /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
     pub batch_bytes: usize,
     /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, and up to 100 while hundreds of partitions
-    /// are written at once, but a record that comes after a pause is sent at once.
+    /// are written at once, but a record that comes after a pause is sent at once. At most half of `delivery_timeout` counts.
     pub linger: Option<Duration>,
     /// `buffer.memory`: bytes of records that wait to be stored. Here 64 MiB.
     pub buffer_bytes: usize,
@@ -274,12 +274,15 @@ impl ProducerConfig {
 pub(super) const DURATION_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 impl ClientConfig {
-    /// With what was put into its fields brought within the ranges of their properties.
+    /// With what was put into its fields brought within the ranges of their properties, and made to agree.
     pub(super) fn bounded(mut self) -> ClientConfig {
         let (producer, consumer) = (&mut self.producer, &mut self.consumer);
         // With more under way than brokers remember, a batch that is sent again could be stored twice.
         producer.in_flight_max = producer.in_flight_max.clamp(1, crate::types::limits::PRODUCER_BATCHES_KEPT);
         consumer.queued_bytes_max = consumer.queued_bytes_max.max(1);
+        // A record that lingers must have time left to be stored.
+        producer.linger = producer.linger.map(|linger| linger.min(producer.delivery_timeout / 2));
+        self.reconnect_backoff_max = self.reconnect_backoff_max.max(self.reconnect_backoff);
         let waits = [
             &mut self.request_timeout,
             &mut self.api_timeout,

@@ -214,14 +214,7 @@ pub const PROPERTIES: &[Property] = &[
         apply: |c, v| put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024))),
     },
     Property { key: "reconnect.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff_max, ms(v)) },
-    Property {
-        key: "reconnect.backoff.ms",
-        expects: MS,
-        apply: |c, v| {
-            c.reconnect_backoff_max = c.reconnect_backoff_max.max(ms(v)?);
-            put(&mut c.reconnect_backoff, ms(v))
-        },
-    },
+    Property { key: "reconnect.backoff.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff, ms(v)) },
     Property { key: "request.timeout.ms", expects: MS, apply: |c, v| put(&mut c.request_timeout, ms(v)) },
     Property { key: "retries", expects: "a count, 0 to 4294967295", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
     Property { key: "retry.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff_max, ms(v)) },
@@ -386,7 +379,8 @@ mod tests {
     fn properties_by_kafkas_names() {
         assert_eq!(check("linger.ms", "20").expect("known").producer.linger, Some(Duration::from_millis(20)));
         assert_eq!(check("compression.type", "zstd:19").expect("known").producer.compression, Codec::Zstd(Some(19)));
-        assert_eq!(check("reconnect.backoff.ms", "3000").expect("known").reconnect_backoff_max, Duration::from_secs(3));
+        assert_eq!(check("reconnect.backoff.ms", "3000").expect("known").bounded().reconnect_backoff_max, Duration::from_secs(3));
+        assert_eq!(check("linger.ms", "120000").expect("known").bounded().producer.linger, Some(Duration::from_secs(60)));
         assert!(!check("acks", "1").expect("known").producer.is_idempotent());
         let day = OffsetReset::ByDuration(Duration::from_secs(86_400));
         assert_eq!(check("auto.offset.reset", "by_duration:P1D").expect("known").consumer.offset_reset, day);
