@@ -6,6 +6,7 @@
 mod retention;
 pub mod trail;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -110,6 +111,8 @@ pub struct Relay<'a> {
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
+    /// Whether the last flush was slow, which was said.
+    is_stalled: Cell<bool>,
     retention: Retention,
     talk: Talk,
 }
@@ -146,6 +149,7 @@ impl<'a> Relay<'a> {
             bytes: 0,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
+            is_stalled: Cell::new(false),
             retention: Retention::default(),
             talk,
         })
@@ -437,9 +441,12 @@ impl<'a> Relay<'a> {
         self.to.wait(async {
             let mut flushed = std::pin::pin!(self.producer.flush());
             if let Ok(flushed) = tokio::time::timeout(STALL_TOLD_AFTER, &mut flushed).await {
+                self.is_stalled.set(false);
                 return flushed;
             }
-            self.talk.warn("the target is slow to take some records; all others wait for them, for delivery.timeout.ms at most");
+            if !self.is_stalled.replace(true) {
+                self.talk.warn("the target is slow to take some records, and all others wait for them");
+            }
             flushed.await
         })
     }

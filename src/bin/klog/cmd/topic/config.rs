@@ -72,6 +72,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     let topic = text(matches, "topic").unwrap_or_default();
     let session = Session::open_current(matches, talk)?;
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
+    tell_remarks(&session, talk, topic, changes);
     if talk.dry {
         return show_plan(&session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true))?, talk, topic, changes);
     }
@@ -85,14 +86,14 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     if !changes.iter().all(|change| is_known(change, &entries)) {
         talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
     }
-    tell_remarks(&session, talk, topic, changes);
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
 }
 
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
 fn tell_remarks(session: &Session, talk: Talk, topic: &str, changes: &[AlterConfig]) {
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true)).unwrap_or_default();
-    let is_set = |entry: &&ConfigEntry| changes.iter().any(|change| change.name == entry.name && change.op != AlterOp::Delete);
+    let wants_some = |op: &AlterOp| matches!(op, AlterOp::Set(value) if !["false", "0"].contains(&value.as_str()));
+    let is_set = |entry: &&ConfigEntry| changes.iter().any(|change| change.name == entry.name && wants_some(&change.op));
     for entry in described.iter().filter(is_set) {
         if let Some((_, remark)) = entry.documentation.as_deref().and_then(|text| text.split_once(". klog ")) {
             talk.note(format!("{} has no effect: klog {remark}", entry.name));
