@@ -133,8 +133,8 @@ impl Client {
         }
     }
 
-    /// [`Client::at_coordinator_of`], and `unsure` is set where a connection had the request and no final answer came to that try: the coordinator may have done what
-    /// it says, whatever becomes of later ones.
+    /// [`Client::at_coordinator_of`], and `unsure` is set where a connection had the request and no final answer came to that try: the
+    /// coordinator may have done what it says, whatever becomes of later ones.
     pub(crate) async fn at_coordinator_unsure<R: Request>(
         &self,
         of: &Coordinated,
