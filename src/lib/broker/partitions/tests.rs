@@ -201,7 +201,7 @@ fn a_leadership_outlives_a_time_without_the_others() {
 /// Has a partition compacted, and gives it three values of one key, each in a segment of its own.
 fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] {
     let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
-    (config.topic.compact, config.topic.segment_bytes) = (true, 100);
+    (config.topic.compact, config.topic.segment_bytes, config.topic.min_cleanable_dirty_ratio) = (true, 100, 0.0);
     partition.configure(clock.tick(), &Arc::new(config));
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("room");
