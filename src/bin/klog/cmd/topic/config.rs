@@ -72,9 +72,10 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     let topic = text(matches, "topic").unwrap_or_default();
     let session = Session::open_current(matches, talk)?;
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
-    tell_remarks(&session, talk, topic, changes);
+    let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
+    tell_remarks(described.as_deref().unwrap_or_default(), talk, changes);
     if talk.dry {
-        return show_plan(&session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true))?, talk, topic, changes);
+        return show_plan(&described?, talk, topic, changes);
     }
     let mut entries = session.topic_settings(topic)?;
     // Brokers learn of it one after the other, and what was before must not be shown as what came of it.
@@ -90,8 +91,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 }
 
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
-fn tell_remarks(session: &Session, talk: Talk, topic: &str, changes: &[AlterConfig]) {
-    let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true)).unwrap_or_default();
+fn tell_remarks(described: &[ConfigEntry], talk: Talk, changes: &[AlterConfig]) {
     let wants_some = |op: &AlterOp| matches!(op, AlterOp::Set(value) if !["false", "0"].contains(&value.as_str()));
     let is_set = |entry: &&ConfigEntry| changes.iter().any(|change| change.name == entry.name && wants_some(&change.op));
     for entry in described.iter().filter(is_set) {
