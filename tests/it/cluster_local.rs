@@ -141,6 +141,10 @@ impl Drop for Place {
         for pid in self.nodes() {
             let _ = kill(pid, Signal::SIGKILL);
         }
+        let files = fs::read_dir(self.clusters().join("dev")).into_iter().flatten().flatten().map(|entry| entry.path());
+        for log in files.filter(|path| thread::panicking() && path.extension().is_some_and(|extension| extension == "log")) {
+            eprintln!("--- {}:\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
+        }
     }
 }
 
