@@ -18,6 +18,8 @@ use crate::types::{BrokerId, limits};
 
 /// Between the campaigns of nodes that saw their leader die at the same moment, so that they don't split the votes.
 const HURRY_STEP_TICKS: u32 = 2;
+/// How many times as long a timeout gets where one election after the other comes to nothing.
+const BACKOFF_MAX: u64 = 4;
 /// No sound node is that many terms or entries ahead: a liar may not bring us near the end of the numbers.
 const AHEAD_MAX: u64 = 1 << 32;
 
@@ -31,6 +33,10 @@ pub struct Quorum<D> {
     timeout_ticks: usize,
     /// What the present timeout was drawn for: another role, term or leader gets another one.
     timeout_for: (u64, StateRole, u64),
+    /// The last term in which something was seen to be committed, or that of the start.
+    fruitful_term: u64,
+    /// How many ticks have passed.
+    ticks: u64,
     hurry: Option<Hurry>,
     dead_leader: Option<DeadLeader>,
     /// For how many ticks each member has not answered a snapshot.
@@ -103,6 +109,8 @@ impl<D: Disk> Quorum<D> {
             .map_err(|_| RaftError::BadConfig { what: "the store's members make no quorum" })?;
         let mut quorum = Quorum {
             random: fastrand::Rng::with_seed(config.seed),
+            fruitful_term: node.raft.term,
+            ticks: 0,
             config,
             node,
             wal,
@@ -134,10 +142,24 @@ impl<D: Disk> Quorum<D> {
         }
         let due = self.node.tick();
         self.set_timeout(due);
+        self.back_off();
         let wait_on = |dead: DeadLeader| DeadLeader { ticks_left: dead.ticks_left - 1, ..dead };
         self.dead_leader = self.dead_leader.filter(|dead| 0 < dead.ticks_left).map(wait_on);
         self.tick_snapshots();
         self.tick_hurry();
+    }
+
+    /// Where an answer takes longer than the timeout, no candidate would live to see its votes and no leader its followers, for ever. So timeouts
+    /// grow with each term in which nothing is committed. The crate has them fixed: its clock for them is held back, and heartbeats go on.
+    fn back_off(&mut self) {
+        let raft = &mut self.node.raft;
+        if raft.commit_to_current_term() {
+            self.fruitful_term = raft.term;
+        }
+        self.ticks += 1;
+        if !self.ticks.is_multiple_of(raft.term.saturating_sub(self.fruitful_term).clamp(1, BACKOFF_MAX)) {
+            raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
+        }
     }
 
     /// A snapshot may get lost on the way, and the crate would wait for its answer for ever.

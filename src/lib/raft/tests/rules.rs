@@ -116,6 +116,23 @@ fn the_first_candidate_may_lack_entries() {
 }
 
 #[test]
+fn a_leader_is_found_and_stays_where_an_answer_takes_longer_than_the_timeout() {
+    let timeout = u64::from(ELECTION_TICKS);
+    for (seed, one_way) in (0..40).zip([timeout * 6 / 10, timeout * 3 / 2].into_iter().cycle()) {
+        let mut world = World::new(3, seed);
+        world.steps_until(timeout * 10, "a leader", |world| world.leader().is_some());
+        let first = world.leader().expect("one leads");
+        (world.delay_min, world.delay_max) = (one_way, one_way);
+        world.crash(first);
+        world.start(first);
+        world.steps_until(timeout * 100, "another leader", |world| world.leader().is_some());
+        let terms = world.leaders.len();
+        (0..timeout * 20).for_each(|_| world.step());
+        assert!(world.leader().is_some() && world.leaders.len() == terms, "seed {seed}");
+    }
+}
+
+#[test]
 fn evidence_that_only_one_follower_has_is_enough_in_the_end() {
     let (mut world, leader) = led(3);
     world.step();

@@ -131,10 +131,11 @@ pub struct World {
     /// Directions in which nothing gets through.
     pub cut: BTreeSet<(i32, i32)>,
     pub loss_percent: u32,
+    pub delay_min: u64,
     pub delay_max: u64,
     pub lose_snapshots: bool,
     /// Who led each term (I4).
-    leaders: BTreeMap<u64, i32>,
+    pub leaders: BTreeMap<u64, i32>,
     /// What was committed at each index: term, entry, and the digest up to it.
     pub committed: BTreeMap<u64, (u64, Bytes, u64)>,
     next_entry: u64,
@@ -152,6 +153,7 @@ impl World {
             now: 0,
             cut: BTreeSet::new(),
             loss_percent: 0,
+            delay_min: 0,
             delay_max: 0,
             lose_snapshots: false,
             leaders: BTreeMap::new(),
@@ -246,7 +248,7 @@ impl World {
         match output {
             Output::Send { to, message } => {
                 assert_eq!(message.from(), id(node));
-                let due = self.now + self.random.u64(0..=self.delay_max);
+                let due = self.now + self.random.u64(self.delay_min..=self.delay_max);
                 let bytes = message.encode();
                 // The kind of a message is its first byte.
                 let lost = self.random.u32(0..100) < self.loss_percent || self.lose_snapshots && bytes[0] == 4;
@@ -362,7 +364,7 @@ impl World {
     /// Ends all faults and waits until everybody has applied everything.
     pub fn heal(&mut self) {
         self.cut.clear();
-        (self.loss_percent, self.delay_max) = (0, 0);
+        (self.loss_percent, self.delay_min, self.delay_max) = (0, 0, 0);
         let down: Vec<i32> = self.nodes.iter().filter(|(_, it)| it.quorum.is_none()).map(|(node, _)| *node).collect();
         for node in down {
             self.start(node);
@@ -379,7 +381,7 @@ impl World {
     /// As [`World::heal`], for the members alone.
     pub fn heal_members(&mut self) {
         self.cut.clear();
-        (self.loss_percent, self.delay_max) = (0, 0);
+        (self.loss_percent, self.delay_min, self.delay_max) = (0, 0, 0);
         let down: Vec<i32> = self.nodes.iter().filter(|(_, it)| it.quorum.is_none()).map(|(node, _)| *node).collect();
         for node in down {
             self.start(node);
