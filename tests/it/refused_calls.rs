@@ -40,14 +40,15 @@ impl System {
 
     /// Three nodes whose disks may hang for three seconds.
     fn start_trio(&self, session_ms: u32) -> Trio {
-        self.start_trio_with(session_ms, &[])
+        self.start_trio_with(session_ms, &[], &[])
     }
 
-    fn start_trio_with(&self, session_ms: u32, variables: &[(&str, &str)]) -> Trio {
+    fn start_trio_with(&self, session_ms: u32, more: &[&str], variables: &[(&str, &str)]) -> Trio {
         let place = Place::new();
         let mut up = place.command(&["cluster", "up", "-d", "--port", "auto", "--set", "replica.lag.time.max.ms=3000", "--set"]);
         let up = up
             .arg(format!("broker.session.timeout.ms={session_ms}"))
+            .args(more)
             .envs(variables.iter().copied())
             .env("LD_PRELOAD", self.library())
             .output()
@@ -339,11 +340,12 @@ fn a_topic_that_takes_long_to_make_holds_up_no_other() {
     holds_up_no_other(&trio, &mut trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", &count.to_string()]));
 }
 
-/// Each makes its file of leader epochs then.
+/// Each makes its file of leader epochs then. Three tasks take turns at that on a node's one thread, so an answer takes half a second and more.
+/// The 50 files of one task in a row would outlast both timeouts.
 #[test]
 fn the_first_records_of_many_partitions_hold_up_no_other() {
     let system = System::new();
-    let trio = system.start_trio_with(4_000, &[("TOKIO_WORKER_THREADS", "1")]);
+    let trio = system.start_trio_with(4_000, &["--set", "controller.quorum.election.timeout.ms=3000"], &[("TOKIO_WORKER_THREADS", "1")]);
     trio.create("t", &[1, 2, 3], &[]);
     assert!(trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).output().unwrap().status.success());
     let lines = trio.place.path("lines");
