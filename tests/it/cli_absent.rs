@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::cluster_local::{Did, Place};
+use crate::place::{Did, Place};
 use crate::support::{LONG, until};
 
 /// Three nodes, with one replica of what coordinators keep.

@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
 fn start(node: &Node, arguments: &[&str]) -> (Child, ChildStdin) {

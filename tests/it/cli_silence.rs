@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::cluster_local::{Did, Place};
+use crate::place::{Did, Place};
 use crate::support::{Node, with_own_mounts};
 
 /// Enough on a busy machine, and far less than the minute and more that retries could take.

@@ -6,7 +6,7 @@ use nix::sys::signal::{Signal, kill};
 
 use crate::between::Watched;
 use crate::cli_records::{check, lines, ok};
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::support::Node;
 use crate::terminal::Terminal;
 

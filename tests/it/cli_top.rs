@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::cli_records::{klog, lines, ok};
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::support::{LONG, Node, ending_signals, until};
 use crate::terminal::Terminal;
 

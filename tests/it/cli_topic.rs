@@ -7,7 +7,7 @@ use klog::wire::records::{BatchView, Compression};
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::support::Node;
 
 fn apply(node: &Node, file: &Path, text: &str, more: &[&str]) -> (Option<i32>, String, String) {

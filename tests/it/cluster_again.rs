@@ -12,7 +12,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::cluster_local::{Foreground, Place, is_empty, roles};
+use crate::cluster_local::{Foreground, is_empty, roles};
+use crate::place::Place;
 use crate::raw::Raw;
 use crate::support::{LONG, ending_signals, until};
 

@@ -8,7 +8,8 @@ use klog::client::{Client, ClientConfig};
 use klog::types::BrokerId;
 use serde_json::Value;
 
-use crate::cluster_local::{Did, Place, is_empty, roles};
+use crate::cluster_local::{is_empty, roles};
+use crate::place::{Did, Place};
 use crate::support::{LONG, until, with_own_mounts};
 
 /// Two clusters with the same data would have each other's records, until one of them is removed.

@@ -19,7 +19,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::raw::Raw;
 use crate::support::{LONG, until};
 

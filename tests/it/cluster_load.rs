@@ -15,7 +15,7 @@ use rdkafka::message::Message;
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::support::{LONG, until};
 
 /// What became of the records so far.

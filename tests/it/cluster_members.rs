@@ -10,7 +10,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::cluster_local::{Did, Place, is_empty, roles};
+use crate::cluster_local::{is_empty, roles};
+use crate::place::{Did, Place};
 use crate::raw::Raw;
 use crate::support::{LONG, ignores, until};
 use crate::terminal::Terminal;

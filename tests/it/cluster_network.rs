@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster_local::Did;
+use crate::place::Did;
 use crate::support::{LONG, until};
 
 /// As in `klog cluster up`: a silent node is given up after a second.

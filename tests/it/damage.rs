@@ -10,7 +10,8 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::cli_records::{check, ok};
-use crate::cluster_local::{Place, roles};
+use crate::cluster_local::roles;
+use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
 /// Every batch has an entry in the index, and the broker's own topics are small.

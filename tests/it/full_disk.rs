@@ -15,8 +15,8 @@ use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::cli_records::ok;
-use crate::cluster_local::Place;
 use crate::monitor::{get, http_address};
+use crate::place::Place;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 

@@ -60,6 +60,7 @@ mod moved_away;
 mod names;
 mod other_users;
 mod peers;
+mod place;
 mod quorum;
 mod raw;
 mod rdkafka;

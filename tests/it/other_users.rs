@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use klog::log::DataFolder;
 
-use crate::cluster_local::Place;
+use crate::place::Place;
 
 const NOBODY: u32 = 65534;
 

@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use crate::cli_records::{check, klog, ok};
 use crate::cli_txn::writer;
 use crate::cluster_faults::{Trio, isr_is, produce};
-use crate::cluster_local::Place;
+use crate::place::Place;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
