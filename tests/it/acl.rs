@@ -294,8 +294,11 @@ async fn every_node_refuses_the_same() {
     }
     let controller = nodes.controller().await;
     let other = nodes.running().into_iter().find(|number| *number != controller).unwrap();
-    let inside = nodes.server(other).node().create_on_demand(&["made-by-a-node"]).await;
-    assert!(inside.is_ok());
+    // It waits for a second only.
+    let began = std::time::Instant::now();
+    while nodes.server(other).node().create_on_demand(&["made-by-a-node"]).await.is_err() {
+        assert!(began.elapsed() < crate::support::LONG);
+    }
     nodes.stop_all().await;
 }
 

@@ -71,8 +71,7 @@ fn what_a_node_took_with_it_is_missed() {
 
 #[test]
 fn who_takes_the_only_replica_away_is_told() {
-    let place = Place::new();
-    place.cluster("up -d -n 3 --port auto").good();
+    let place = Place::with_nodes(3);
     for topic in ["safe --assign 3:1", "single --assign 1,3", "too --assign 3"] {
         place.words(&format!("topic create {topic}")).good();
     }

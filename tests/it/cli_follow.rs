@@ -90,7 +90,8 @@ fn a_member_outlives_brokers_that_are_away() {
         let node = Node::start_with(&["--advertise", &way.address]);
         way.lead_to(&node);
         ok(&node, &["produce", "t"], b"1\n2\n3\n");
-        // A commit is given up soon.
+        // A commit is given up soon, so the topic for it is made before.
+        ok(&node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
         let impatient = ["-X", "default.api.timeout.ms=1000"];
         let mut member = Following::start(&node, &[&["t", "-g", "g", "-v", "--protocol", protocol][..], &impatient].concat());
         prints(&mut member, "1\n", || way.cut(), "2\n3\n");

@@ -566,8 +566,7 @@ fn what_is_left_after_a_trim_is_copied_wherever_other_readers_begin() {
 
 #[test]
 fn a_mirror_that_follows_begins_without_a_partition_that_nobody_leads() {
-    let (from, to) = (Place::new(), Node::start());
-    from.cluster("up -d -n 3 --port auto").good();
+    let (from, to) = (Place::with_nodes(3), Node::start());
     from.words("topic create t --assign 1,3,3").good();
     let write = |partition: u32, line: &str| {
         std::fs::write(from.path("line"), line).unwrap();

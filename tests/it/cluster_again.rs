@@ -404,8 +404,7 @@ fn what_was_taken_back_does_not_come_back() {
 
 #[test]
 fn partitions_that_nobody_leads_are_told() {
-    let place = Place::new();
-    place.cluster("up -d -n 3 --port auto").good();
+    let place = Place::with_nodes(3);
     place.klog(&["topic", "create", "-q", "t", "--assign", "2,2,1"]).good();
     assert_eq!(place.status()["offline"], 0);
     place.cluster("kill 2").good();
@@ -416,8 +415,7 @@ fn partitions_that_nobody_leads_are_told() {
 
 #[test]
 fn every_way_to_start_nodes_tells_of_partitions_whose_records_nobody_has() {
-    let place = Place::new();
-    place.cluster("up -d --port auto").good();
+    let place = Place::with_nodes(3);
     place.klog(&["topic", "create", "-q", "t", "--assign", "1:2"]).good();
     place.cluster("stop 2").good();
     fs::write(place.path("lines"), "a\n").unwrap();
@@ -486,8 +484,7 @@ fn what_a_terminal_interrupts_is_the_command_alone() {
 
 #[test]
 fn leaders_are_spread_again_when_all_nodes_have_started_anew() {
-    let place = Place::new();
-    place.cluster("up -d --port auto").good();
+    let place = Place::with_nodes(3);
     place.klog(&["topic", "create", "-q", "t", "-p", "12", "-r", "3"]).good();
     for verbs in [&["stop 1", "stop 2", "down", "up -d"][..], &["restart --rolling"], &["stop 1", "stop 2", "stop 3", "start 1 2 3"]] {
         verbs.iter().for_each(|verb| drop(place.cluster(verb).good()));

@@ -21,10 +21,7 @@ use serde_json::Value;
 
 use crate::place::Place;
 use crate::raw::Raw;
-use crate::support::{LONG, until};
-
-/// Who is killed is missed at once. Who only gets no time for a while, on a busy machine, is to lead on; a local cluster would wait for a second.
-const PATIENT: &str = "broker.session.timeout.ms=20000";
+use crate::support::{LONG, LONG_SESSION, ONE_CONTROLLER, until};
 
 /// A cluster of three that runs.
 pub struct Trio {
@@ -36,7 +33,7 @@ pub struct Trio {
 impl Trio {
     fn start(settings: &[&str]) -> Trio {
         let place = Place::new();
-        let mut words = vec!["cluster", "up", "-d", "-n", "3", "--port", "auto", "--set", PATIENT];
+        let mut words = vec!["cluster", "up", "-d", "-n", "3", "--port", "auto", "--set", LONG_SESSION];
         settings.iter().for_each(|setting| words.extend(["--set", setting]));
         place.klog(&words).good();
         Trio::of_place(place)
@@ -250,7 +247,7 @@ fn with_small_disks(settings: &[&str]) -> Option<Trio> {
     command.args(["sh", "-c", mounts]).arg(&data);
     let up = place.command(&["cluster", "up", "-d", "-n", "3", "--port", "auto", "--data", data.to_str().unwrap()]);
     command.arg(up.get_program()).args(up.get_args());
-    for setting in [PATIENT].iter().chain(settings) {
+    for setting in [LONG_SESSION].iter().chain(settings) {
         command.args(["--set", setting]);
     }
     command.envs(up.get_envs().filter_map(|(name, value)| Some((name, value?))));
@@ -344,7 +341,7 @@ fn who_comes_back_to_a_paused_node_is_refused_until_it_goes_on() {
 /// Two nodes do not hear each other, and both hear the controller: each leader misses only who is cut off from it.
 #[test]
 fn a_partition_cuts_its_two_sides_off_from_each_other_and_from_nobody_else() {
-    let trio = Trio::start(&["replica.lag.time.max.ms=1000"]);
+    let trio = Trio::start(&["replica.lag.time.max.ms=1000", ONE_CONTROLLER]);
     let heard = trio.controller();
     let [one, other] = if heard == 1 { [2, 3] } else { [1, 5 - heard] };
     trio.create("heard", &[heard, one, other], &[]);

@@ -633,7 +633,8 @@ fn a_node_of_a_cluster_says_what_it_lacks() {
 
 /// The parts that nodes have in the quorum.
 pub fn roles(place: &Place) -> Vec<String> {
-    let status = place.status();
+    let has_controller = |status: &Value| status["nodes"].as_array().unwrap().iter().any(|node| node["role"] == "controller");
+    let status = until("no election is under way", LONG, || Some(place.status()).filter(has_controller));
     let role = |node: &Value| node["role"].as_str().unwrap_or("-").to_owned();
     let mut roles: Vec<String> = status["nodes"].as_array().unwrap().iter().map(role).collect();
     roles.sort();

@@ -75,8 +75,7 @@ fn the_topic_of_a_start_that_was_interrupted_keeps_no_node() {
 
 #[test]
 fn a_node_that_has_just_been_cut_off_takes_no_place_of_a_voter() {
-    let place = Place::new();
-    place.cluster("up -d -n 3 --port auto").good();
+    let place = Place::with_nodes(3);
     ["add", "add", "isolate 4"].into_iter().for_each(|verb| drop(place.cluster(verb).good()));
     place.ended("decommission 3 -y").good();
     let quorum: Value = serde_json::from_str(&place.cluster("quorum --json").good().stdout).unwrap();
@@ -137,8 +136,7 @@ fn a_cluster_that_grew_to_three_nodes_outlives_its_first() {
 
 #[test]
 fn a_dead_node_gets_nothing_of_one_that_goes() {
-    let place = Place::new();
-    place.cluster("up -d -n 4 --port auto").good();
+    let place = Place::with_nodes(4);
     place.klog(&["topic", "create", "-q", "held", "--assign", "4:2"]).good();
     place.klog(&["topic", "create", "-q", "t", "--assign", "4:1"]).good();
     place.cluster("kill 2").good();
@@ -176,8 +174,7 @@ fn the_only_voter_founds_no_other_cluster_beside_its_own() {
 
 #[test]
 fn a_move_that_is_broken_off_is_taken_back_and_those_of_others_go_on() {
-    let place = Place::new();
-    place.cluster("up -d -n 4 --port auto").good();
+    let place = Place::with_nodes(4);
     let klog = |words: &str| drop(place.words(words).good());
     for (topic, replicas) in [("t", "3:1"), ("sole", "3"), ("theirs", "3")] {
         klog(&format!("topic create {topic} --assign {replicas} -c follower.replication.throttled.replicas=*"));
@@ -414,11 +411,10 @@ fn one_node_that_is_cut_off_stops_no_other() {
 
 #[test]
 fn a_controller_that_goes_leaves_three_voters() {
-    let place = Place::new();
-    place.cluster("up -d --port auto").good();
+    let place = Place::with_nodes(3);
     (0..2).for_each(|_| drop(place.ended("add").good()));
-    let status = place.status();
-    let controller = status["nodes"].as_array().unwrap().iter().find(|node| node["role"] == "controller").unwrap();
+    let leader = || place.status()["nodes"].as_array().unwrap().iter().find(|node| node["role"] == "controller").cloned();
+    let controller = until("there is a controller", LONG, leader);
     place.ended(&format!("decommission {} -y", controller["id"])).good();
     assert_eq!(roles(&place), ["controller", "observer", "voter", "voter"]);
 }

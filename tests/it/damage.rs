@@ -322,13 +322,12 @@ fn a_follower_says_where_its_leader_sends_damage() {
 /// Node 1 of three is the last in sync of topic `t`, which has the lines `a` and `b`; `accident` is given its folder and a copy of it from before
 /// the second line. Returns the cluster, which is down.
 fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, &Path)) -> Place {
-    let place = Place::new();
+    let place = Place::with_nodes(3);
     let (folder, copy) = (place.clusters().join("dev/node-1"), place.path("copy"));
     let write = |line: &str| {
         fs::write(place.path("line"), line).unwrap();
         place.words(&format!("produce t -l {}", place.path("line").display())).good();
     };
-    place.cluster("up -d --port auto").good();
     place.words(&format!("topic create t --assign 1:2:3 -c min.insync.replicas={min_in_sync}")).good();
     write("a");
     place.cluster("stop 1").good();
@@ -367,8 +366,7 @@ fn a_replica_that_a_power_cut_took_whole_takes_no_records_from_the_others() {
 
 #[test]
 fn a_replica_without_its_folder_is_no_heir_before_one_that_lacks_a_batch() {
-    let place = Place::new();
-    place.cluster("up -d -n 5 --port auto").good();
+    let place = Place::with_nodes(5);
     place.words("topic create t --assign 1:3:2").good();
     for line in ["a", "b"] {
         fs::write(place.path("line"), line).unwrap();

@@ -21,7 +21,7 @@ use klog::wire::error::ErrorCode;
 
 use crate::raw::Raw;
 use crate::replication::{PATIENT, batch, block};
-use crate::support::{LONG, until};
+use crate::support::{LONG, ONE_CONTROLLER, until};
 use crate::trio::Nodes;
 use crate::txn_offsets::TOPIC;
 
@@ -169,7 +169,7 @@ async fn a_coordinator_that_was_cut_off_knows_what_its_log_says() {
 /// One request waits for a silent follower in two partitions, and in a third it does not. They leave the node, the last of the request first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_to_several_partitions_is_told_of_each_what_became_of_it() {
-    let nodes = Nodes::start(3, &PATIENT).await;
+    let nodes = Nodes::start(3, &[PATIENT[0], PATIENT[1], ONE_CONTROLLER]).await;
     let controller = nodes.controller().await;
     let [leading, silent] = [1, 2].map(|step| (controller + step - 1) % 3 + 1);
     create(&nodes, &[&[leading, silent], &[leading, silent], &[leading, controller]]).await;

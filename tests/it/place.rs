@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{LONG, until};
+use crate::support::{LONG, LONG_SESSION, until};
 
 /// A home for local clusters. Dropped, every node of them is killed.
 pub struct Place {
@@ -56,6 +56,13 @@ impl Did {
 impl Place {
     pub fn new() -> Place {
         Place { folder: tempfile::tempdir().unwrap() }
+    }
+
+    /// One in which so many nodes run, none of which is given up for a moment's silence.
+    pub fn with_nodes(count: usize) -> Place {
+        let place = Place::new();
+        place.cluster(&format!("up -d -n {count} --port auto --set {LONG_SESSION}")).good();
+        place
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

@@ -26,11 +26,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use crate::support::{LONG, until};
+use crate::support::{LONG, ONE_CONTROLLER, until};
 use crate::trio::{Nodes, id};
-
-/// As long as its process lives, the controller stays the same, also when it, or the disk, stands still for a while.
-const ONE_CONTROLLER: &str = "controller.quorum.election.timeout.ms=6000";
 
 fn new_topic(name: &str, replication_factor: i16) -> CreateTopicsRequest {
     let topic = RequestTopic { name: name.into(), num_partitions: 3, replication_factor, ..RequestTopic::default() };
@@ -386,7 +383,7 @@ async fn a_controller_that_is_unregistered_once_gives_up_its_vote_and_says_so() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_new_disk_learns_everything_and_votes_again() {
-    let mut nodes = Nodes::start(3, &[]).await;
+    let mut nodes = Nodes::start(3, &[ONE_CONTROLLER]).await;
     create(&nodes, 1, "first", 3).await;
     let controller = nodes.controller().await;
     let other = nodes.running().into_iter().find(|number| *number != controller).unwrap();

@@ -21,6 +21,8 @@ use crate::support::{LONG, Node, until};
 const HANGS: Errno = Errno::EINPROGRESS;
 /// With this one it succeeds after a tenth of a second.
 const IS_SLOW: Errno = Errno::EALREADY;
+/// For nodes that are kept so busy that they answer late.
+const SLOW_ELECTIONS: [&str; 2] = ["--set", "controller.quorum.election.timeout.ms=3000"];
 
 /// A data folder, and the files that say which calls fail.
 struct System(tempfile::TempDir);
@@ -332,7 +334,7 @@ fn holds_up_no_other(trio: &Trio, verb: &mut Command) {
 #[test]
 fn a_topic_that_takes_long_to_make_holds_up_no_other() {
     let system = System::new();
-    let trio = system.start_trio(4_000);
+    let trio = system.start_trio_with(4_000, &SLOW_ELECTIONS, &[]);
     trio.create("t", &[1, 2, 3], &[]);
     system.refuse("mkdir", IS_SLOW);
     // Each core makes some of them.
@@ -345,7 +347,7 @@ fn a_topic_that_takes_long_to_make_holds_up_no_other() {
 #[test]
 fn the_first_records_of_many_partitions_hold_up_no_other() {
     let system = System::new();
-    let trio = system.start_trio_with(4_000, &["--set", "controller.quorum.election.timeout.ms=3000"], &[("TOKIO_WORKER_THREADS", "1")]);
+    let trio = system.start_trio_with(4_000, &SLOW_ELECTIONS, &[("TOKIO_WORKER_THREADS", "1")]);
     trio.create("t", &[1, 2, 3], &[]);
     assert!(trio.place.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).output().unwrap().status.success());
     let lines = trio.place.path("lines");

@@ -31,6 +31,10 @@ pub fn ending_signals() -> Vec<Signal> {
 
 /// How long anything may take before a test fails. The machine may be slow and busy, and stand still for a while.
 pub const LONG: Duration = Duration::from_secs(60);
+/// Who is killed is missed at once. Who only gets no time for a while, on a busy machine, is to lead on; a local cluster would wait for a second.
+pub const LONG_SESSION: &str = "broker.session.timeout.ms=20000";
+/// As long as its process lives, the controller stays the same, also when it, or the disk, stands still for a while.
+pub const ONE_CONTROLLER: &str = "controller.quorum.election.timeout.ms=6000";
 
 /// `host:port` of another broker, such as Apache Kafka, that takes the nodes' place: what is said of klog's client verbs must hold there, too.
 /// For tests that keep to client verbs and to topics of their own; `benches/compare/kafka up` starts one.
