@@ -660,3 +660,17 @@ fn a_target_that_holds_everything_up_is_told_of() {
     let _held = to.holds(ApiKey::Produce);
     Follower::start(from.address(), &to.node).says("the target is slow to take some records");
 }
+
+#[test]
+fn a_target_that_takes_nothing_is_told_of_though_the_buffer_is_full() {
+    let (from, to) = (Node::start(), Watched::start());
+    ok(&from, &["produce", "t"], lines(1..=100_000).as_bytes());
+    to.answers_some(|request: ProduceRequest| {
+        let error_code = klog::wire::error::ErrorCode::NotEnoughReplicas.code();
+        let partition_responses = vec![ResponsePartitionResponse { error_code, ..ResponsePartitionResponse::default() }];
+        let (name, topic_id) = (request.topic_data[0].name.clone(), request.topic_data[0].topic_id);
+        Some(ProduceResponse { responses: vec![ResponseTopic { name, topic_id, partition_responses }], ..ProduceResponse::default() })
+    });
+    let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
+    Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).says("and all others wait for them: ");
+}

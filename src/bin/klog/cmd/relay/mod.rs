@@ -4,9 +4,9 @@
 //! what came before is stored, and nothing after it was skipped.
 
 mod retention;
+mod stall;
 pub mod trail;
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{
     ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, ErrorCode, Event, Fetched, GroupMetadata, Header, NO_TIME,
-    NewRecord, Position, Producer, TopicWriter, Topics,
+    NewRecord, Position, Producer, PushError, TopicWriter, Topics,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
@@ -24,14 +24,13 @@ use crate::output::Talk;
 use crate::session::{LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
 use retention::Retention;
+use stall::Stall;
 use trail::Trail;
 
 /// How long one wait for records lasts.
 const POLL: Duration = Duration::from_millis(200);
 /// How long a transaction is open: readers of the target wait for its end.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
-/// How long records are waited for in silence.
-const STALL_TOLD_AFTER: Duration = Duration::from_secs(10);
 /// Each record comes once and in order, none that was aborted, and all that are left where some were deleted before they were read.
 pub const PROPERTIES: Own<'static> = Own {
     defaults: &[],
@@ -111,8 +110,7 @@ pub struct Relay<'a> {
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
-    /// Whether the last flush was slow, which was said.
-    is_stalled: Cell<bool>,
+    stall: Stall<'a>,
     retention: Retention,
     talk: Talk,
 }
@@ -136,6 +134,7 @@ impl<'a> Relay<'a> {
             from,
             to,
             consumer,
+            stall: Stall::new(to, producer.setback(), talk),
             producer,
             writers: BTreeMap::new(),
             targets: BTreeMap::new(),
@@ -149,7 +148,6 @@ impl<'a> Relay<'a> {
             bytes: 0,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
-            is_stalled: Cell::new(false),
             retention: Retention::default(),
             talk,
         })
@@ -311,7 +309,7 @@ impl<'a> Relay<'a> {
             }
             bytes += (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             oldest = oldest.into_iter().chain(record.timestamp).min();
-            match push(writer, route, tp, record) {
+            match push(writer, &self.stall, route, tp, record) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => ControlFlow::Break(Err(error)),
             }
@@ -436,19 +434,9 @@ impl<'a> Relay<'a> {
         sources.any(|source| self.without_target.contains(source) || self.has_remade_target(source))
     }
 
-    /// Waits for all that is under way. One partition without a leader holds up all others then, which is said.
+    /// Waits for all that is under way.
     fn flush(&self) -> Result<(), ClientError> {
-        self.to.wait(async {
-            let mut flushed = std::pin::pin!(self.producer.flush());
-            if let Ok(flushed) = tokio::time::timeout(STALL_TOLD_AFTER, &mut flushed).await {
-                self.is_stalled.set(false);
-                return flushed;
-            }
-            if !self.is_stalled.replace(true) {
-                self.talk.warn("the target is slow to take some records, and all others wait for them");
-            }
-            flushed.await
-        })
+        self.stall.wait_for_all(|| self.to.wait(self.producer.flush()))
     }
 
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition
@@ -545,7 +533,13 @@ pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
     Failure::failed("source_cut", message).hint(hint)
 }
 
-fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), Failure> {
+fn push(
+    writer: &mut TopicWriter,
+    stall: &Stall<'_>,
+    route: &Route,
+    tp: &TopicPartition,
+    record: &ConsumerRecord<'_>,
+) -> Result<(), Failure> {
     let headers: Vec<Header<'_>> = record.headers.collect();
     let new = NewRecord {
         key: record.key,
@@ -557,10 +551,11 @@ fn push(writer: &mut TopicWriter, route: &Route, tp: &TopicPartition, record: &C
     // Unpacked, the copy would take several times the room, and a record that was packed may be too large for the same limit.
     writer.pack_as(record.batch.compression);
     let tag = record.offset.get().unsigned_abs();
-    match writer.push_blocking(&new, tag) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(Failure::failed("not_stored", format!("{tp} offset {}: {error}", record.offset))),
-    }
+    let pushed = match writer.push(&new, tag) {
+        Err(PushError::Full { .. }) => stall.wait_for_some(|| writer.push_blocking(&new, tag)),
+        pushed => pushed,
+    };
+    pushed.map(drop).map_err(|error| Failure::failed("not_stored", format!("{tp} offset {}: {error}", record.offset)))
 }
 
 impl Ledger {
