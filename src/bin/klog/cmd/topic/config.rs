@@ -1,5 +1,6 @@
 //! `klog topic config`.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
@@ -73,7 +74,11 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     let session = Session::open_current(matches, talk)?;
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
-    tell_remarks(described.as_deref().unwrap_or_default(), talk, changes);
+    let set = changes.iter().filter_map(|change| match &change.op {
+        AlterOp::Set(value) => Some((change.name.clone(), value.clone())),
+        _ => None,
+    });
+    tell_remarks(described.as_deref().unwrap_or_default(), talk, &set.collect());
     if talk.dry {
         return show_plan(&described?, talk, topic, changes);
     }
@@ -91,10 +96,13 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 }
 
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
-fn tell_remarks(described: &[ConfigEntry], talk: Talk, changes: &[AlterConfig]) {
-    let wants_some = |op: &AlterOp| matches!(op, AlterOp::Set(value) if !["false", "0"].contains(&value.as_str()));
-    let is_set = |entry: &&ConfigEntry| changes.iter().any(|change| change.name == entry.name && wants_some(&change.op));
-    for entry in described.iter().filter(is_set) {
+pub fn tell_remarks(described: &[ConfigEntry], talk: Talk, set: &BTreeMap<String, String>) {
+    let is_what_it_does = |name: &str, value: &str| match name {
+        "file.delete.delay.ms" => value == "0",
+        "local.retention.ms" | "local.retention.bytes" => value == "-2",
+        _ => value.eq_ignore_ascii_case("false"),
+    };
+    for entry in described.iter().filter(|entry| set.get(&entry.name).is_some_and(|value| !is_what_it_does(&entry.name, value))) {
         if let Some((_, remark)) = entry.documentation.as_deref().and_then(|text| text.split_once(". klog ")) {
             talk.note(format!("{} has no effect: klog {remark}", entry.name));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::{ErrorCode, NewTopic, together};
+use klog::client::{ConfigResource, ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 
@@ -41,6 +41,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             talk.warn(format!("{name} was created, but is not ready yet: {error}"));
         }
     })));
+    if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry && !configs.is_empty()) {
+        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(name), true));
+        super::config::tell_remarks(&described.unwrap_or_default(), talk, &configs);
+    }
     for (name, outcome) in outcomes {
         match outcome {
             Ok(topic) => {
