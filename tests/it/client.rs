@@ -527,3 +527,17 @@ async fn fields_at_their_largest_and_least_do_no_harm() {
     };
     tokio::time::timeout(LONG, passing).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_is_aborted_though_the_callback_has_panicked() {
+    let node = Node::start();
+    let client = client(&node, &[]).await;
+    create(&client.admin(), "t", 1, &[]).await;
+    let producer = Producer::transactional(&client, "id", |_| panic!("a fault of the program")).await.unwrap();
+    producer.begin().await.unwrap();
+    producer.topic(&topic("t")).await.unwrap().push(&NewRecord::default(), 0).unwrap();
+    assert!(producer.commit().await.is_err());
+    assert!(producer.close().await.is_err());
+    let listed = crate::cli_records::klog(&node, &["txn", "list"], b"");
+    assert!(String::from_utf8_lossy(&listed.stdout).contains("Abort"), "{listed:?}");
+}

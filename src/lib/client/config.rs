@@ -26,7 +26,7 @@ pub struct ClientConfig {
     pub keeps_alive: bool,
     /// `reconnect.backoff.ms`: the first wait after a failed connect.
     pub reconnect_backoff: Duration,
-    /// `reconnect.backoff.max.ms`: the longest.
+    /// `reconnect.backoff.max.ms`: the longest. Where the two contradict each other, the one that was set last counts.
     pub reconnect_backoff_max: Duration,
     /// `retry.backoff.ms`: the first wait before a call is tried again.
     pub retry_backoff: Duration,
@@ -121,7 +121,7 @@ pub struct ProducerConfig {
     pub buffer_bytes: usize,
     /// `max.request.size`: the largest record. Here 100 MiB: the broker's own limit decides.
     pub request_bytes_max: usize,
-    /// `max.in.flight.requests.per.connection`: 1 to 5 with idempotence.
+    /// `max.in.flight.requests.per.connection`: 1 to 5.
     pub in_flight_max: usize,
     /// `delivery.timeout.ms`: from handing in a record to its outcome, counted anew whenever records before it are stored.
     pub delivery_timeout: Duration,

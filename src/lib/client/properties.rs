@@ -213,7 +213,14 @@ pub const PROPERTIES: &[Property] = &[
         expects: "KiB, 1 to 2147483647",
         apply: |c, v| put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024))),
     },
-    Property { key: "reconnect.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff_max, ms(v)) },
+    Property {
+        key: "reconnect.backoff.max.ms",
+        expects: MS,
+        apply: |c, v| {
+            c.reconnect_backoff = c.reconnect_backoff.min(ms(v)?);
+            put(&mut c.reconnect_backoff_max, ms(v))
+        },
+    },
     Property { key: "reconnect.backoff.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff, ms(v)) },
     Property { key: "request.timeout.ms", expects: MS, apply: |c, v| put(&mut c.request_timeout, ms(v)) },
     Property { key: "retries", expects: "a count, 0 to 4294967295", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
@@ -380,6 +387,7 @@ mod tests {
         assert_eq!(check("linger.ms", "20").expect("known").producer.linger, Some(Duration::from_millis(20)));
         assert_eq!(check("compression.type", "zstd:19").expect("known").producer.compression, Codec::Zstd(Some(19)));
         assert_eq!(check("reconnect.backoff.ms", "3000").expect("known").bounded().reconnect_backoff_max, Duration::from_secs(3));
+        assert_eq!(check("reconnect.backoff.max.ms", "10").expect("known").bounded().reconnect_backoff_max, Duration::from_millis(10));
         assert_eq!(check("linger.ms", "120000").expect("known").bounded().producer.linger, Some(Duration::from_secs(60)));
         assert!(!check("acks", "1").expect("known").producer.is_idempotent());
         let day = OffsetReset::ByDuration(Duration::from_secs(86_400));

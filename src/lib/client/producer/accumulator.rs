@@ -382,6 +382,10 @@ impl Accumulator {
     pub(super) fn end(&self) {
         self.ended.store(true, Ordering::Release);
         self.close();
+        // Not only those that were announced: a push may be under way, and is waited for by its queue's lock.
+        let topics: Vec<Arc<Topic>> = lock(&self.topics).values().cloned().collect();
+        let queues = topics.iter().flat_map(|topic| topic.partitions.read().unwrap_or_else(PoisonError::into_inner).queues.clone());
+        queues.for_each(|queue| drop(queue.take_older(None)));
         self.idle.notify_waiters();
     }
 

@@ -249,10 +249,11 @@ impl Producer {
     pub async fn abort(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         transactions.give_up().await;
-        self.accumulator.flush().await?;
+        // Also where the sender is no more: readers would wait for the transaction's end.
+        let flushed = self.accumulator.flush().await;
         let ended = transactions.end(false).await;
         self.accumulator.wake.notify_one();
-        ended
+        flushed.and(ended)
     }
 
     fn transactions(&self) -> Result<&Arc<Transactions>, ClientError> {

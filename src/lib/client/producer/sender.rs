@@ -136,8 +136,7 @@ pub(super) enum Done {
 impl Drop for Sender {
     fn drop(&mut self) {
         self.accumulator.end();
-        let announced = self.accumulator.announcements();
-        announced.iter().chain(self.lanes.values().map(|lane| &lane.queue)).for_each(|queue| drop(queue.take_older(None)));
+        self.transactions.iter().for_each(|transactions| transactions.note_join_over());
     }
 }
 

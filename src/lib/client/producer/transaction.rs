@@ -212,13 +212,18 @@ impl Transactions {
             joined = self.ask(ADD_PARTITIONS_OF_CLIENTS_MAX, &request, join_error) => Some(joined),
         };
         let mut state = self.state();
-        state.joining = false;
         match joined {
             Some(Ok(_)) => state.partitions.extend(partitions),
             Some(Err(error)) => doom(&mut state, &error),
             None => (),
         }
         drop(state);
+        self.note_join_over();
+    }
+
+    /// No [`Transactions::join`] is under way any more: it has ended, or its task was dropped.
+    pub(super) fn note_join_over(&self) {
+        self.state().joining = false;
         self.changed.notify_waiters();
     }
 
