@@ -33,7 +33,7 @@ pub struct Quorum<D> {
     timeout_ticks: usize,
     /// What the present timeout was drawn for: another role, term or leader gets another one.
     timeout_for: (u64, StateRole, u64),
-    /// The last term in which something was seen to be committed, or that of the start.
+    /// The last term in which a proposal was seen to be committed, or that of the start.
     fruitful_term: u64,
     /// How many ticks have passed.
     ticks: u64,
@@ -149,11 +149,13 @@ impl<D: Disk> Quorum<D> {
         self.tick_hurry();
     }
 
-    /// Where an answer takes longer than the timeout, no candidate would live to see its votes and no leader its followers, for ever. So timeouts
-    /// grow with each term in which nothing is committed. The crate has them fixed: its clock for them is held back, and heartbeats go on.
+    /// Where an answer takes longer than the timeout, no candidate would live to see its votes and no leader its followers, for ever; the same where
+    /// heartbeats wait for as long behind an entry that each new leader proposes again. So timeouts grow with each term in which no proposal is
+    /// committed. The crate has them fixed: its clock for them is held back, and heartbeats go on.
     fn back_off(&mut self) {
         let raft = &mut self.node.raft;
-        if raft.commit_to_current_term() {
+        // A term's first entry is the crate's own.
+        if raft.raft_log.match_term(raft.raft_log.committed.saturating_sub(1), raft.term) {
             self.fruitful_term = raft.term;
         }
         self.ticks += 1;

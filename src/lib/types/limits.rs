@@ -76,8 +76,9 @@ pub const PRODUCER_CHARGE_STEP_MAX: usize = 16 << 10;
 pub const PRODUCER_BUFFERS_KEPT: usize = 16;
 /// How long a request waits for a group coordinator that is still reading its partition, before it is told to come again.
 pub const COORDINATOR_LOAD_WAIT: Duration = Duration::from_secs(1);
-/// The most that one message of the metadata quorum carries in entries, in bytes, but for one entry that is larger itself.
-pub const RAFT_MESSAGE_BYTES_MAX: u64 = 1 << 20;
+/// The most that one message of the metadata quorum carries in entries, in bytes, but for one entry that is larger itself. The first one to a node that is
+/// behind is sent again with each heartbeat until it is answered.
+pub const RAFT_MESSAGE_BYTES_MAX: u64 = 64 << 10;
 /// Messages with entries that are under way to one node of the quorum.
 pub const RAFT_MESSAGES_IN_FLIGHT_MAX: usize = 256;
 /// Entries of the metadata log that stay when it is compacted, in bytes: a node that is a little behind needs no snapshot.

@@ -132,6 +132,24 @@ fn a_leader_is_found_and_stays_where_an_answer_takes_longer_than_the_timeout() {
     }
 }
 
+/// Nothing else passes while the entry is on its way.
+#[test]
+fn an_entry_that_takes_longer_than_the_timeout_to_send_is_committed_in_the_end() {
+    for seed in 0..20 {
+        let mut world = World::new(3, seed);
+        let is_through = (0..8).any(|_| {
+            world.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |world| world.leader().is_some());
+            let leader = world.leader().expect("one leads");
+            let term = world.quorum(leader).status().term;
+            world.partition(&[leader]);
+            (0..ELECTION_TICKS * 5 / 2).for_each(|_| world.step());
+            world.cut.clear();
+            world.leader() == Some(leader) && world.quorum(leader).status().term == term
+        });
+        assert!(is_through, "seed {seed}");
+    }
+}
+
 #[test]
 fn evidence_that_only_one_follower_has_is_enough_in_the_end() {
     let (mut world, leader) = led(3);
