@@ -23,7 +23,7 @@ use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 
-/// How long a new connection may take where somebody waits for it.
+/// How long a new connection may take where somebody waits for it, and the node may not be there.
 const DIAL_MAX: Duration = Duration::from_secs(3);
 /// How long the kept connection may take before it is tried afresh.
 const WATCH_DIAL_MAX: Duration = Duration::from_secs(10);
@@ -251,7 +251,8 @@ impl Peers {
         let is_kept = self.reach.borrow().connected.contains(&to);
         let met_at = self.known().get(&to).and_then(|known| known.met_at).filter(|_| is_kept);
         let address = met_at.map(|at| at.to_string()).or_else(|| self.called_at(to)).ok_or(PeerError::NoAddress(to))?;
-        let connection = Arc::new(self.dial(&address, to, lane, DIAL_MAX).await?);
+        // Who is reached at all must be reached on every lane, however far away it is.
+        let connection = Arc::new(self.dial(&address, to, lane, if is_kept { WATCH_DIAL_MAX } else { DIAL_MAX }).await?);
         *open = Some(connection.clone());
         Ok(connection)
     }

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use crate::client::peer::Lane;
 use crate::types::{BrokerId, Clock as _, LeaderEpoch, Offset, Tick};
-use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
+use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
@@ -244,8 +244,8 @@ impl Fetcher {
                     fresh.extend(self.take_in());
                     fresh.retain(|key| self.wanted.contains_key(key));
                     if !fresh.is_empty() {
-                        self.fetch_fresh(&fresh).await;
-                        again = Some(self.node.clock.tick().plus_ms(LET_GO_MS));
+                        // An answer that comes too late travels all the same, and more of those would only slow the waiting one down.
+                        again = self.fetch_fresh(&fresh).await.then(|| self.node.clock.tick().plus_ms(LET_GO_MS));
                     }
                 }
             }
@@ -261,16 +261,19 @@ impl Fetcher {
         true
     }
 
-    /// Asks for partitions at once, without waiting for records.
-    async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) {
+    /// Asks for partitions at once, without waiting for records, and for few of them. Gives whether that was over in time.
+    async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) -> bool {
         self.flush().await;
         let asked: BTreeMap<Key, Asked> = fresh.iter().filter_map(|key| Some((*key, *self.wanted.get(key)?))).collect();
-        let request: FetchRequest = self.session.one_off(&asked, &self.limits(0));
+        let limits = self.limits(0);
+        let request = self.session.one_off(&asked, &Limits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits });
         // If that fails the waiting fetch fails too.
         let calling = self.node.peers.call(self.leader, Lane::Control, FETCH_VERSION, &request);
-        if let Ok(Ok(response)) = tokio::time::timeout(FRESH_MAX, calling).await {
+        let Ok(called) = tokio::time::timeout(FRESH_MAX, calling).await else { return false };
+        if let Ok(response) = called {
             self.take_answers(response, &asked).await;
         }
+        true
     }
 
     async fn take_answers(&mut self, response: FetchResponse, asked: &BTreeMap<Key, Asked>) {
