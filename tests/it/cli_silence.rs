@@ -6,6 +6,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use klog::wire::api::Request;
+use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
+use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -210,4 +213,19 @@ fn a_signal_ends_a_verb_that_waits_for_a_broker() {
         child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
         assert_eq!(stderr, "", "{words:?} went on until nobody answered");
     }
+}
+
+#[test]
+fn a_broker_that_is_far_away_is_not_taken_for_a_silent_one() {
+    let far = crate::between::Watched::start();
+    crate::cli_records::ok(&far.node, &["produce", "t"], b"a\n");
+    // Each takes longer than `topic list` waits for a leader.
+    fn on_its_way<R: Request>(_: R) -> Option<R::Response> {
+        std::thread::park_timeout(Duration::from_millis(2_100));
+        None
+    }
+    far.answers_some(on_its_way::<ApiVersionsRequest>);
+    far.answers_some(on_its_way::<ListOffsetsRequest>);
+    let listed = Place::new().klog(&[&["topic", "list", "t", "--no-headers", "-b", &far.address][..], &PATIENT].concat()).good();
+    assert!(listed.stdout.starts_with("t\t1\t1\t1\t"), "{listed:?}");
 }

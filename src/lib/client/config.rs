@@ -18,7 +18,7 @@ pub struct ClientConfig {
     /// `default.api.timeout.ms`: how long a call may take, all its tries together.
     pub api_timeout: Duration,
     /// How long a question to a partition's leader is tried while there is none, or one that is silent. Shorter than Kafka's 60 s: a
-    /// person waits. `default.api.timeout.ms` sets it too.
+    /// person waits. `default.api.timeout.ms` sets it too. Where all brokers are far, the time for the way is added.
     pub leader_timeout: Duration,
     /// `socket.connection.setup.timeout.ms`, for the connection and the first answer over it. Shorter than Kafka's 10 s: a person waits.
     pub connect_timeout: Duration,

@@ -80,6 +80,8 @@ struct Shared {
     silent: Mutex<BTreeSet<Target>>,
     /// With which of the known brokers whoever asks anybody begins, counted on for ever.
     first: AtomicUsize,
+    /// The shortest time in which a connection was made, login and all.
+    quickest_dial: Mutex<Option<Duration>>,
 }
 
 /// Whom a connection leads to.
@@ -149,6 +151,7 @@ impl Client {
             coordinators: Mutex::default(),
             silent: Mutex::default(),
             first: AtomicUsize::new(0),
+            quickest_dial: Mutex::default(),
         };
         Client { shared: Arc::new(shared), unreachable_max: UNREACHABLE_MAX }
     }
@@ -185,7 +188,13 @@ impl Client {
 
     /// Admin calls.
     pub fn admin(&self) -> Admin {
-        Admin::new(self.clone(), self.shared.config.leader_timeout)
+        Admin::new(self.clone(), self.shared.config.leader_timeout + self.distance())
+    }
+
+    /// What a question takes more where even the nearest broker is far: a connection, and as much again for asking. Whole seconds, so
+    /// nothing as a rule.
+    fn distance(&self) -> Duration {
+        Duration::from_secs(lock(&self.shared.quickest_dial).map_or(0, |dial| (2 * dial).as_secs()))
     }
 
     /// What is known of the cluster, without asking.
@@ -479,8 +488,11 @@ impl Slot {
         if let Some(wait) = state.not_before.and_then(|at| at.checked_duration_since(Instant::now())) {
             tokio::time::sleep(wait).await;
         }
+        let began = Instant::now();
         match Connection::open(&address, config, tokens).await {
             Ok(connection) => {
+                let mut quickest = lock(&client.quickest_dial);
+                *quickest = quickest.iter().copied().chain([began.elapsed()]).min();
                 let connection = Arc::new(connection);
                 *state = SlotState { connection: Some(Arc::clone(&connection)), address, ..SlotState::default() };
                 Ok(connection)

@@ -79,9 +79,9 @@ impl Admin {
     }
 
     /// Questions to the leaders of partitions, and to every broker, wait no longer than this for those that do not answer: the others'
-    /// answers count. For what is only shown.
+    /// answers count. For what is only shown. Where all brokers are far, the time for the way is added.
     pub fn within(self, patience: Duration) -> Admin {
-        Admin { patience: patience.min(self.patience), ..self }
+        Admin { patience: patience.saturating_add(self.client.distance()).min(self.patience), ..self }
     }
 
     /// Asks one broker, for as long as there is patience.
