@@ -30,7 +30,8 @@ pub struct QuorumConfig {
     /// The voters of a new cluster. They count only while the store is empty, and only on a node that is one of them: any other begins without
     /// members and learns them from a leader.
     pub voters: BTreeSet<BrokerId>,
-    /// How many ticks of silence make a follower campaign, at least; at most nearly twice as many.
+    /// How many ticks of silence make a follower campaign, at least; at most nearly twice as many, and up to four times that where one
+    /// election follows another.
     pub election_ticks: u32,
     /// After how many ticks a leader says that it is there; fewer than `election_ticks`.
     pub heartbeat_ticks: u32,

@@ -33,10 +33,12 @@ pub struct Quorum<D> {
     timeout_ticks: usize,
     /// What the present timeout was drawn for: another role, term or leader gets another one.
     timeout_for: (u64, StateRole, u64),
-    /// The last term in which a proposal was seen to be committed, or that of the start.
+    /// The last term in which a proposal was seen to be committed or a leader to last, or that of the start.
     fruitful_term: u64,
     /// How many ticks have passed.
     ticks: u64,
+    /// The term, and since which tick it has a leader without a break.
+    led_since: (u64, u64),
     hurry: Option<Hurry>,
     dead_leader: Option<DeadLeader>,
     /// For how many ticks each member has not answered a snapshot.
@@ -111,6 +113,7 @@ impl<D: Disk> Quorum<D> {
             random: fastrand::Rng::with_seed(config.seed),
             fruitful_term: node.raft.term,
             ticks: 0,
+            led_since: (0, 0),
             config,
             node,
             wal,
@@ -151,14 +154,18 @@ impl<D: Disk> Quorum<D> {
 
     /// Where an answer takes longer than the timeout, no candidate would live to see its votes and no leader its followers, for ever; the same where
     /// heartbeats wait for as long behind an entry that each new leader proposes again. So timeouts grow with each term in which no proposal is
-    /// committed. The crate has them fixed: its clock for them is held back, and heartbeats go on.
+    /// committed, until a leader has outlasted the longest of them. The crate has them fixed: its clock for them is held back, and heartbeats go on.
     fn back_off(&mut self) {
         let raft = &mut self.node.raft;
+        self.ticks += 1;
+        if raft.leader_id == raft::INVALID_ID || self.led_since.0 != raft.term {
+            self.led_since = (raft.term, self.ticks);
+        }
+        let has_lasted = 2 * BACKOFF_MAX * u64::from(self.config.election_ticks) <= self.ticks - self.led_since.1;
         // A term's first entry is the crate's own.
-        if raft.raft_log.match_term(raft.raft_log.committed.saturating_sub(1), raft.term) {
+        if has_lasted || raft.raft_log.match_term(raft.raft_log.committed.saturating_sub(1), raft.term) {
             self.fruitful_term = raft.term;
         }
-        self.ticks += 1;
         if !self.ticks.is_multiple_of(raft.term.saturating_sub(self.fruitful_term).clamp(1, BACKOFF_MAX)) {
             raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
         }
@@ -334,7 +341,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Hands leadership over, which takes an election timeout at most; meanwhile nothing is proposed. A node that cannot lead is not asked.
+    /// Hands leadership over, which takes an election timeout at most, as long as that is now; meanwhile nothing is proposed.
+    /// A node that cannot lead is not asked.
     pub fn transfer_to(&mut self, to: BrokerId) -> Result<(), NotLeader> {
         self.check_leads()?;
         self.node.transfer_leader(raft_id_of(to));

@@ -107,7 +107,7 @@ impl Node {
     }
 
     async fn ask(self: &Arc<Self>, command: &Command, request: &ControlRequest, deadline: Instant) -> Result<Reply, ControlError> {
-        // An election takes twice its timeout at most.
+        // An election takes twice its timeout at most, unless it follows others.
         let election = Duration::from_millis(self.settings().quorum_election_ms.saturating_mul(2));
         let mut led_at = Instant::now();
         loop {

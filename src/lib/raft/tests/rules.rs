@@ -150,6 +150,20 @@ fn an_entry_that_takes_longer_than_the_timeout_to_send_is_committed_in_the_end()
     }
 }
 
+/// Who led for longer than others wait would take records beside the next leader of its partitions.
+#[test]
+fn a_leader_that_has_lasted_steps_down_as_soon_as_ever_though_nothing_is_proposed() {
+    let timeout = u64::from(ELECTION_TICKS);
+    let (mut world, mut leader) = led(3);
+    for _ in 0..6 {
+        (0..timeout * 10).for_each(|_| world.step());
+        world.partition(&[leader]);
+        world.steps_until(timeout * 2, "it steps down", |world| !world.nodes[&leader].i_lead);
+        world.heal();
+        leader = world.leader().expect("one leads");
+    }
+}
+
 #[test]
 fn evidence_that_only_one_follower_has_is_enough_in_the_end() {
     let (mut world, leader) = led(3);
