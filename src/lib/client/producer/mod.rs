@@ -139,7 +139,8 @@ pub struct TopicWriter {
 impl Producer {
     /// A producer with the settings of the client's [`ProducerConfig`](super::ProducerConfig). Every record's outcome goes to
     /// `on_delivery`, in order within a partition; it is called in the background and must be quick. Where it panics, or the producer is
-    /// dropped, records that are under way get none. Needs a tokio runtime around it.
+    /// dropped, records that are under way get none; after a panic only [`Producer::abort`] and [`Producer::close`] end a transaction before its
+    /// time is over. Needs a tokio runtime around it.
     pub fn new(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::GoOn)
     }

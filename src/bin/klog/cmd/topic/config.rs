@@ -98,6 +98,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
 pub fn tell_remarks(described: &[ConfigEntry], talk: Talk, set: &BTreeMap<String, String>) {
     let is_what_it_does = |name: &str, value: &str| match name {
+        "compression.lz4.level" => value == "1",
         "file.delete.delay.ms" => value == "0",
         "local.retention.ms" | "local.retention.bytes" => value == "-2",
         _ => value.eq_ignore_ascii_case("false"),
