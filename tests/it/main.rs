@@ -53,6 +53,7 @@ mod groups;
 mod hostile;
 mod hostile_codec;
 mod hostile_sizes;
+mod incidents;
 mod login;
 mod memory;
 mod monitor;

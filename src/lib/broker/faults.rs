@@ -3,9 +3,11 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use super::incidents::Incident;
 use super::notices::{FileWork, Notice, Notices, Work};
 use crate::log::{LogError, partition_of};
 use crate::os::{FileSlice, is_of_disk};
@@ -68,6 +70,16 @@ impl Faults {
     /// A follower's log ends `at` a batch that it does not take. Told once of a partition, wherever that happens next.
     pub fn came_damaged(&self, tp: &TopicPartition, at: Offset) {
         self.notices.add_as(format!("damaged {tp}"), &Notice::CameDamaged { tp: tp.clone(), at });
+    }
+
+    /// A follower has thrown these offsets away; it had known those before `committed` to be committed.
+    pub fn cut(&self, tp: &TopicPartition, cut: Range<Offset>, committed: Offset) {
+        let tp = tp.clone();
+        self.notices.happened(&if cut.start < committed {
+            Incident::CutCommitted { tp, cut, committed }
+        } else {
+            Incident::Cut { tp, cut }
+        });
     }
 }
 

@@ -17,6 +17,7 @@ mod flushes;
 mod groups;
 mod handlers;
 mod headway;
+mod incidents;
 mod metadata;
 mod monitor;
 mod notices;

@@ -9,10 +9,11 @@ use std::time::Instant;
 
 use tokio::sync::Notify;
 
+use super::incidents::{Incident, Lately};
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::client::peer::Refused;
 use crate::log::FolderError;
-use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD};
+use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, INCIDENTS_UNSAID_MAX};
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
 use crate::wire::api::ApiKey;
 
@@ -145,6 +146,7 @@ struct State {
     known: BTreeSet<String>,
     /// The denials that were told lately, each with its user, and when the first of them was.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,
+    incidents: Lately,
     unsaid: Vec<String>,
 }
 
@@ -170,6 +172,15 @@ impl Notices {
     pub(super) fn add_again(&self, notice: &Notice) {
         self.state().known.remove(&notice.to_string());
         self.add(notice);
+    }
+
+    /// Tells it with its time, in UTC: it is read later, beside what clients have written down.
+    pub(super) fn happened(&self, incident: &Incident) {
+        let mut state = self.state();
+        if let Some(words) = state.incidents.words(Instant::now(), incident).filter(|_| state.unsaid.len() < INCIDENTS_UNSAID_MAX) {
+            state.unsaid.push(format!("{:.3} {words}", jiff::Timestamp::now()));
+            self.added.notify_one();
+        }
     }
 
     pub(super) fn sent_away(&self, why: Unwelcome) {

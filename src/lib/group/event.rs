@@ -178,6 +178,17 @@ pub enum Effect {
     AppendMarker(AppendId),
     /// Answer the request of that ticket.
     Reply(Ticket, Reply),
+    /// Let the operator know that a member is out which did not ask for that.
+    Expelled(GroupId, MemberId, Expulsion),
+}
+
+/// Why a member is out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expulsion {
+    /// Its session is over.
+    Silent,
+    /// It has not joined again, fetched its assignment or given partitions up in time.
+    Late,
 }
 
 /// The end of a transaction.

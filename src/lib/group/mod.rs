@@ -49,9 +49,9 @@ pub use consumer::{
     MemberState, Migration, Purpose, TargetsRecord,
 };
 pub use event::{
-    AppendFailure, AppendId, CommitOffsets, Described, DescribedMember, Effect, EndTransaction, Event, Generation, GroupError, GroupRules,
-    GroupState, InstanceId, Join, JoinRefused, Joined, JoinedMember, Leaving, Listed, MemberId, Now, OffsetToCommit, Protocol, Reply, Sync,
-    Synced, Ticket, Whom,
+    AppendFailure, AppendId, CommitOffsets, Described, DescribedMember, Effect, EndTransaction, Event, Expulsion, Generation, GroupError,
+    GroupRules, GroupState, InstanceId, Join, JoinRefused, Joined, JoinedMember, Leaving, Listed, MemberId, Now, OffsetToCommit, Protocol,
+    Reply, Sync, Synced, Ticket, Whom,
 };
 pub use groups::Groups;
 pub use offsets::Committed;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::event::{GroupError, MemberId, Reply, Ticket};
+use super::event::{Expulsion, GroupError, MemberId, Reply, Ticket};
 use super::join::refuse;
 use super::state::{Group, InitialDelay, Phase};
 use super::timers::Timer;
@@ -83,6 +83,7 @@ impl Group {
         turn.timers.disarm(&self.id, Timer::Join, &mut self.join_timer);
         // A static member may be restarting: its session timeout alone removes it.
         for absent in self.members.ids(|member| !member.is_joining() && member.instance.is_none()) {
+            turn.expels(&self.id, &absent, Expulsion::Late);
             self.remove_member(turn, &absent);
         }
         if self.members.count() == 0 {
@@ -154,6 +155,7 @@ impl Group {
         self.sync_timer = None;
         let missing = std::mem::take(&mut self.unsynced);
         for member in &missing {
+            turn.expels(&self.id, member, Expulsion::Late);
             self.remove_member(turn, member);
         }
         if !missing.is_empty() {
@@ -202,6 +204,7 @@ impl Group {
         if let Some(ticket) = self.members.take_join(id) {
             refuse(turn, ticket, None, GroupError::UnknownMember);
         }
+        turn.expels(&self.id, id, Expulsion::Silent);
         self.remove_member(turn, id);
         self.rebalance_or_complete(turn);
     }

@@ -409,6 +409,7 @@ impl Stage {
                     let name = &self.names[ticket as usize];
                     let _ = writeln!(self.told, "{name}: {}", reply_text(reply));
                 }
+                Effect::Expelled(_, member, why) => _ = writeln!(self.told, "expelled: {member} ({why:?})"),
             }
         }
     }

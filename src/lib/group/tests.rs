@@ -36,7 +36,7 @@ impl Stage {
                         events.push(Event::Committed(id))
                     }
                     Effect::Reply(ticket, reply) if ticket == asked => answer = Some(reply),
-                    Effect::Reply(..) => (),
+                    Effect::Reply(..) | Effect::Expelled(..) => (),
                 }
             }
         }

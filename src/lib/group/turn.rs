@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use super::cluster::ClusterView;
-use super::event::{AppendId, Effect, EndTransaction, Generation, GroupRules, MemberId, Now, Reply, Ticket};
+use super::event::{AppendId, Effect, EndTransaction, Expulsion, Generation, GroupRules, MemberId, Now, Reply, Ticket};
 use super::join::Return;
 use super::offsets::Committed;
 use super::record::Record;
@@ -26,6 +26,11 @@ impl Turn<'_> {
     /// Answers a request.
     pub(super) fn reply(&mut self, ticket: Ticket, reply: Reply) {
         self.out.push(Effect::Reply(ticket, reply));
+    }
+
+    /// Has it told that a member is about to be removed against its will.
+    pub(super) fn expels(&mut self, group: &GroupId, member: &MemberId, why: Expulsion) {
+        self.out.push(Effect::Expelled(group.clone(), member.clone(), why));
     }
 
     /// Has records written; `then` happens when they are committed, or were refused.

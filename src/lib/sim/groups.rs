@@ -249,6 +249,7 @@ fn step(run: &mut Run, event: Event, tick: Tick, around: &mut Around<'_>) {
         for effect in effects {
             match effect {
                 Effect::Reply(ticket, reply) => coordinator.reply(ticket, reply, around),
+                Effect::Expelled(..) => (),
                 Effect::AppendInTransaction(..) | Effect::AppendMarker(..) => unreachable!("groups commit outside of transactions here"),
                 Effect::Append(id, records) => {
                     let call = run.next_call;

@@ -128,6 +128,12 @@ pub const LOOK_UPS_AT_ONCE_MAX: usize = 8;
 pub const ACLS_REPEATED_MAX: usize = 10_000;
 /// What one commit writes beside its metadata, in bytes: each offset repeats the names of its group and topic. Kafka's default is an eighth of it.
 pub const COMMIT_BYTES_MAX: usize = 8 << 20;
+/// Incidents of one kind that a node tells its operator of in one [`INCIDENTS_TOLD_PERIOD`].
+pub const INCIDENTS_TOLD_MAX: usize = 10;
+/// After this long they are counted anew.
+pub const INCIDENTS_TOLD_PERIOD: Duration = Duration::from_secs(60);
+/// Lines for the operator that wait to be taken; further incidents are dropped. Where klog is a library there may be nobody who takes them.
+pub const INCIDENTS_UNSAID_MAX: usize = 1_000;
 /// Different denials that a node tells its operator of in one [`DENIALS_TOLD_PERIOD`].
 pub const DENIALS_TOLD_MAX: usize = 100;
 /// Those of one user among them.

@@ -22,6 +22,7 @@ use crate::wire::header::RequestHeader;
 
 use super::super::context::Context;
 use super::super::dispatch::{self, Begun, Close, send_away};
+use super::super::incidents::Incident;
 use super::super::node::Node;
 use super::super::notices::{Notice, Unwelcome};
 use super::super::server::StartError;
@@ -34,6 +35,8 @@ use super::turn::Turn;
 const LOGIN_MAX: Duration = Duration::from_secs(60);
 /// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
 const FAILED_REST: Duration = Duration::from_millis(100);
+/// What the operator is told of it.
+const NOT_PROVEN: &str = "the user or the password is wrong";
 
 /// Who is made at a start where the cluster has no user yet.
 #[derive(Clone, Debug)]
@@ -136,6 +139,9 @@ impl Visitor<'_> {
                 let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
                 let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
                 answers.put(api, version, correlation_id, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[]);
+                if mechanism.is_none() {
+                    self.tell_failed("its mechanism is not among sasl.enabled.mechanisms");
+                }
                 self.send().await?;
                 let mechanism = mechanism.ok_or(Close)?;
                 self.chosen = Some(Chosen { login: Login::begin(mechanism), mechanism, bare: version == 0 });
@@ -154,6 +160,7 @@ impl Visitor<'_> {
                         (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
                     }
                     Err(_) => {
+                        self.tell_failed(NOT_PROVEN);
                         tokio::time::sleep(FAILED_REST).await;
                         let text = format!(
                             "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
@@ -172,8 +179,13 @@ impl Visitor<'_> {
         }
     }
 
+    fn tell_failed(&self, why: &'static str) {
+        self.cx.node.partitions.notices().happened(&Incident::Login { host: Arc::clone(&self.cx.client_host), why });
+    }
+
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
         let Ok((user, answer)) = self.step(chosen, message).await else {
+            self.tell_failed(NOT_PROVEN);
             tokio::time::sleep(FAILED_REST).await;
             return Err(Close);
         };

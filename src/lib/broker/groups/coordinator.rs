@@ -12,6 +12,7 @@ use crate::types::{Clock as _, Tick};
 use crate::wire::records::ProducerStamp;
 
 use super::super::coordinators::{Coordinator, Coordinators, NotStored, OwnLog, Sort, State, Stored, Unavailable, batch_of};
+use super::super::incidents::Incident;
 use super::super::node::Node;
 use super::super::partition::{WriteError, Written};
 use super::{OFFSETS_TOPIC, replay, rules};
@@ -200,6 +201,9 @@ impl Coordinator<OfGroups> {
                     Effect::AppendMarker(id) => events.extend(self.append_marker(node, id, within)),
                     Effect::Reply(ticket, reply) if Some(ticket) == asker => answer = Some(reply),
                     Effect::Reply(ticket, reply) => state.reply(ticket, reply),
+                    Effect::Expelled(group, member, why) => {
+                        node.partitions.notices().happened(&Incident::Expelled { group, member: member.to_string(), why });
+                    }
                 }
             }
         }

@@ -100,7 +100,7 @@ impl Partition {
             Heard::NotNow => LeaderSaid::NotNow,
             Heard::Failed => LeaderSaid::Failed,
         };
-        let (committed, start) = (state.replica.high_watermark(), log.start());
+        let (committed, start, end) = (state.replica.high_watermark(), log.start(), log.end());
         let has_open = log.first_unstable(log.end()).is_some();
         let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
             Todo::Nothing => return Ok(Copied::Ignored),
@@ -125,6 +125,9 @@ impl Partition {
                 return Ok(next);
             }
         };
+        if log.end() < end {
+            self.faults.cut(&self.tp, log.end()..end, committed);
+        }
         state.log_cut(tick);
         if let Err(LogError::Io { source, .. }) = &moved_back {
             self.faults.failed(&self.tp, Work::Copy, source);

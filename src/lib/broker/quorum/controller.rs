@@ -13,6 +13,7 @@ use crate::controller::{Broker, BrokerLife, ClusterImage, Command, Decision, Lea
 use crate::raft::Change;
 use crate::types::{BrokerId, Clock as _, Tick, Uuid, Voting, limits};
 
+use super::super::incidents::{self, Incident};
 use super::super::metadata::random_id;
 use super::super::node::Node;
 use super::asking::ControlError;
@@ -144,6 +145,9 @@ pub async fn run(node: Arc<Node>, queue: mpsc::Receiver<Ask>) {
     loop {
         let role = node.quorum.roles.role();
         if role.i_lead {
+            if let Some(before) = role.before {
+                node.partitions.notices().happened(&Incident::Controls { before: before.broker, term: role.term });
+            }
             let leases = Leases::new(node.settings().broker_session_ms);
             let awaits_until = node.clock.tick().plus_ms(NEW_VOTERS_AWAITED_MS);
             let term = Term {
@@ -388,7 +392,7 @@ impl Term<'_> {
             }
             let is_cut_short = |reply: &Reply| matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX });
             self.has_more_to_balance = replies.iter().any(is_cut_short);
-            let entry = entry::encode(&records);
+            let (entry, before) = (entry::encode(&records), self.node.image());
             match driver.ask(|reply| DriverAsk::Propose { entry, index, reply }).await {
                 Ok(Ok(_)) => (),
                 // An entry of the quorum's own came between: a registration would get the wrong epoch.
@@ -413,6 +417,8 @@ impl Term<'_> {
             if node.quorum.roles.role() != role {
                 return refuse(batch, &|| ControlError::Lost);
             }
+            let incidents = incidents::decided(&before, &node.image(), &records, |id| node.peers.is_dead(id));
+            incidents.iter().for_each(|incident| node.partitions.notices().happened(incident));
             return self.answer(batch, replies, index);
         }
     }

@@ -16,6 +16,7 @@ use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
+use super::super::incidents::Incident;
 use super::super::metadata::MetadataError;
 use super::super::node::Node;
 use super::super::notices::Notice;
@@ -241,13 +242,19 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
 /// Counts for how long no report was answered, in steps: a process that stood still has missed what was said meanwhile, and that is one step.
 async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
     let step = (session / SESSION_STEPS).max(Duration::from_millis(1));
+    let mut is_told = false;
     loop {
         tokio::time::sleep(step).await;
-        if SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1 {
+        let is_long = SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1;
+        is_told &= is_long;
+        if is_long {
             // Dead are those whose sockets refuse.
             let is_cut_off = may_be_outvoted(node, |id| !node.peers.is_dead(id)) || hears_of_controller(node, session).await;
             // A report may have been answered meanwhile.
             note_cut_off(node, is_cut_off && SESSION_STEPS <= silence.load(Ordering::Relaxed));
+            if !is_cut_off && node.quorum.roles.role().leader.is_none() && !std::mem::replace(&mut is_told, true) {
+                node.partitions.notices().happened(&Incident::NoController);
+            }
         }
     }
 }
@@ -285,6 +292,7 @@ fn may_be_outvoted(node: &Node, may_live: impl Fn(BrokerId) -> bool) -> bool {
 fn note_cut_off(node: &Node, cut_off: bool) {
     if node.quorum.cut_off.send_if_modified(|known| std::mem::replace(known, cut_off) != cut_off) {
         node.partitions.cut_off(node.clock().tick(), cut_off);
+        node.partitions.notices().happened(if cut_off { &Incident::CutOff } else { &Incident::Serves });
     }
 }
 

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::cluster::{ClusterView, Slot};
-use super::event::{AppendId, CommitOffsets, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Ticket};
+use super::event::{AppendId, CommitOffsets, Expulsion, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Ticket};
 use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::Timer;
@@ -511,6 +511,7 @@ impl Group {
         if turn.now.tick < member.deadline {
             return turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.armed, member.deadline);
         }
+        turn.expels(&self.id, id, Expulsion::Silent);
         self.remove_consumers(turn, std::slice::from_ref(id));
     }
 
@@ -518,6 +519,7 @@ impl Group {
     pub(super) fn step_timer_rang(&mut self, turn: &mut Turn<'_>, id: &MemberId) {
         let Some(member) = self.consumers.as_mut().and_then(|consumers| consumers.members.get_mut(id)) else { return };
         member.step_timer = None;
+        turn.expels(&self.id, id, Expulsion::Late);
         self.remove_consumers(turn, std::slice::from_ref(id));
     }
 

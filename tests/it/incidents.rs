@@ -1,0 +1,91 @@
+//! What nodes tell their operator of that which clients have felt. It knows the real binary from outside only.
+
+use std::fs;
+
+use crate::cli_records::{klog, ok};
+use crate::place::Place;
+use crate::support::{LONG, LONG_SESSION, Node, ONE_CONTROLLER, until};
+
+fn said(place: &Place, nodes: &[i32]) -> String {
+    nodes.iter().map(|id| place.cluster(&format!("logs {id}")).good().stdout).collect()
+}
+
+/// Waits until one of these nodes has said that, with a time.
+fn tells(place: &Place, nodes: &[i32], words: &str) {
+    let line = until(words, LONG, || said(place, nodes).lines().find(|line| line.contains(words)).map(str::to_owned));
+    assert!(line.split(' ').any(|word| word.parse::<jiff::Timestamp>().is_ok()), "{line}");
+}
+
+fn write(place: &Place, words: &str) {
+    fs::write(place.path("line"), "a").unwrap();
+    place.words(&format!("produce {words} -l {}", place.path("line").display())).good();
+}
+
+#[test]
+fn nodes_that_are_silent_or_dead_are_told_of_and_the_lack_of_a_controller() {
+    let place = Place::new();
+    place.cluster("up -d --port auto").good();
+    place.cluster("isolate 1").good();
+    tells(&place, &[1], "has heard of no controller");
+    tells(&place, &[2, 3], "node 1 is taken out of the cluster: it was silent");
+    place.cluster("heal").good();
+    tells(&place, &[1], "serves all its partitions again");
+    place.cluster("kill 2 3").good();
+    tells(&place, &[1], "there has been no controller");
+}
+
+#[test]
+fn a_follower_that_lags_and_records_that_an_unclean_election_costs_are_told_of() {
+    let place = Place::new();
+    place.cluster(&format!("up -d -n 5 --port auto --set {LONG_SESSION} --set {ONE_CONTROLLER} --set replica.lag.time.max.ms=1000")).good();
+    let all = [1, 2, 3, 4, 5];
+    place.words("topic create t --assign 4:5 -c min.insync.replicas=1 -c unclean.leader.election.enable=true").good();
+    place.cluster("partition 4 5").good();
+    write(&place, "t");
+    tells(&place, &all, "node 5 is out of sync in t-0:");
+    place.cluster("kill 4").good();
+    tells(&place, &all, "node 4 is taken out of the cluster: its process has ended");
+    tells(&place, &all, "t-0 got a leader that was out of sync");
+    place.cluster("heal").good();
+    place.cluster("start 4").good();
+    tells(&place, &[4], "t-0: this replica gives up the offsets from 0 to before 1");
+}
+
+#[test]
+fn a_node_that_stops_is_no_incident_but_who_controls_in_its_place() {
+    // Where the machine stands still, a node stops without having said so.
+    until("none is missed", LONG, || {
+        let place = Place::with_nodes(3);
+        place.words("topic create t -p 3 -r 3").good();
+        write(&place, "t");
+        place.cluster("restart --rolling").good();
+        tells(&place, &[1, 2, 3], "is the controller in place of node");
+        let said = said(&place, &[1, 2, 3]);
+        ["taken out", "out of sync", "no controller"].iter().all(|words| !said.contains(words)).then_some(())
+    });
+}
+
+#[test]
+fn a_member_that_falls_silent_is_told_of() {
+    let node = Node::start_with(&["--set", "group.min.session.timeout.ms=100"]);
+    ok(&node, &["produce", "t"], b"a\n");
+    let words = ["t", "-g", "g", "--protocol", "classic", "-X", "session.timeout.ms=1000", "-X", "heartbeat.interval.ms=100"];
+    let mut member = crate::cli_consume::Following::start(&node, &words);
+    member.expect("a\n");
+    member.signal(nix::sys::signal::Signal::SIGKILL);
+    node.has_said("is out of group 'g': it was silent");
+}
+
+#[test]
+fn logins_that_fail_are_told_of_without_the_name() {
+    let (folder, words) = (tempfile::tempdir().unwrap(), ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"]);
+    let node = Node::open_with(&folder.path().join("data"), &words, ("KLOG_NEW_PASSWORD", "s3cret"));
+    for (mechanism, why) in [("SCRAM-SHA-256", "the user or the password is wrong"), ("PLAIN", "its mechanism is not among")] {
+        let properties =
+            ["security.protocol=SASL_PLAINTEXT", &format!("sasl.mechanism={mechanism}"), "sasl.username=eve", "sasl.password=x"];
+        let words: Vec<&str> = ["topic", "list"].into_iter().chain(properties.into_iter().flat_map(|one| ["-X", one])).collect();
+        assert!(!klog(&node, &words, b"").status.success());
+        node.has_said(&format!("a login from 127.0.0.1 has failed: {why}"));
+    }
+    assert!(!node.stderr().contains("'eve'"));
+}
