@@ -11,12 +11,12 @@ fn said(place: &Place, nodes: &[i32]) -> String {
 }
 
 /// Waits until one of these nodes has said that, with a time.
-fn tells(place: &Place, nodes: &[i32], words: &str) {
+pub fn tells(place: &Place, nodes: &[i32], words: &str) {
     let line = until(words, LONG, || said(place, nodes).lines().find(|line| line.contains(words)).map(str::to_owned));
     assert!(line.split(' ').any(|word| word.parse::<jiff::Timestamp>().is_ok()), "{line}");
 }
 
-fn write(place: &Place, words: &str) {
+pub fn write(place: &Place, words: &str) {
     fs::write(place.path("line"), "a").unwrap();
     place.words(&format!("produce {words} -l {}", place.path("line").display())).good();
 }

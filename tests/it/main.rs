@@ -78,3 +78,4 @@ mod transactions;
 mod trio;
 mod txn_offsets;
 mod txn_partitions;
+mod unequal;

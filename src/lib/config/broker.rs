@@ -20,8 +20,6 @@ const MEMORY_AMPLE_BYTES: u64 = 1 << 30;
 
 /// What is done again and again rests so long at least, whatever is set: an idle node is to be idle.
 const REST_MS_MIN: u8 = 10;
-/// A node reports so often within its session at least, or it would be fenced between two reports.
-const HEARTBEATS_PER_SESSION_MIN: u64 = 3;
 
 /// The settings that a node acts on. Times are in milliseconds, sizes in bytes; `None` is no limit.
 #[derive(Clone, Debug, PartialEq)]
@@ -352,7 +350,7 @@ impl BrokerConfig {
             transactional_id_expiration_ms: number("transactional.id.expiration.ms"),
             transactional_id_check_ms: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),
             broker_heartbeat_ms: ms("broker.heartbeat.interval.ms")
-                .min(ms("broker.session.timeout.ms") / HEARTBEATS_PER_SESSION_MIN)
+                .min(ms("broker.session.timeout.ms") / limits::HEARTBEATS_PER_SESSION_MIN)
                 .max(REST_MS_MIN.into()),
             broker_session_ms: ms("broker.session.timeout.ms"),
             quorum_election_ms: ms("controller.quorum.election.timeout.ms"),

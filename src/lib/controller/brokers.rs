@@ -50,6 +50,7 @@ pub(super) fn register(
         advertised: registration.advertised.clone(),
         internal: registration.internal.clone(),
         rack: registration.rack.clone(),
+        min_in_sync: registration.min_in_sync,
     };
     let epoch = broker.epoch;
     if now != Some(&broker) {

@@ -27,6 +27,8 @@ static NONE: Settings = Settings::new();
 pub(super) struct Electorate<'a> {
     layers: Layers<'a>,
     min_in_sync: &'static Key,
+    /// The least that any node was started with.
+    min_in_sync_of_nodes: Option<u32>,
     unclean: &'static Key,
     /// Not fenced.
     alive: BTreeSet<BrokerId>,
@@ -49,6 +51,7 @@ impl<'a> Electorate<'a> {
         Electorate {
             layers: Layers { node: &NONE, cluster: image.settings(&Resource::Cluster), fixed: rules.fixed },
             min_in_sync: key("min.insync.replicas"),
+            min_in_sync_of_nodes: image.brokers().filter_map(|broker| broker.min_in_sync).min(),
             unclean: key("unclean.leader.election.enable"),
             alive: those(|broker| !broker.fenced),
             active: those(Broker::is_active),
@@ -86,6 +89,10 @@ impl<'a> Electorate<'a> {
             Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
             other => unreachable!("min.insync.replicas is a number, not {other:?}"),
         };
+        // A leader goes by its own file then. One that is content with fewer commits what those of the ELR do not get.
+        let is_in_files = [&topic.settings, self.layers.cluster].iter().all(|set| !set.contains_key(self.min_in_sync.name));
+        let least = self.min_in_sync_of_nodes.filter(|_| is_in_files).and_then(|least| usize::try_from(least).ok());
+        let min = least.map_or(min, |least| least.min(min));
         let unclean = self.layers.own(self.unclean, &topic.settings) == Some(Value::Boolean(true));
         ElectionRules { min_in_sync: min, unclean }
     }

@@ -131,6 +131,8 @@ pub struct Registration {
     pub internal: Option<(String, u16)>,
     /// Its rack.
     pub rack: Option<String>,
+    /// The `min.insync.replicas` that it was started with, from 1; an earlier version does not say.
+    pub min_in_sync: Option<u32>,
 }
 
 /// A node, and which of its registrations is meant: what is said of an older one is refused.

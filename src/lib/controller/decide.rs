@@ -53,7 +53,11 @@ pub fn first_records(id: Uuid, random: Uuid) -> [Record; 2] {
 pub fn decide(image: &ClusterImage, command: &Command, rules: &mut Rules<'_>) -> Decision {
     let mut records = Vec::new();
     let reply = match command {
-        Command::RegisterBroker(registration) => Reply::Registered(brokers::register(image, registration, rules, &mut records)),
+        Command::RegisterBroker(registration) => {
+            let registered = brokers::register(image, registration, rules, &mut records);
+            elect::after_settings(image, rules, &mut records);
+            Reply::Registered(registered)
+        }
         Command::UnfenceBroker(life) => Reply::Broker(brokers::unfence(image, *life, rules, &mut records)),
         Command::FenceBroker(life) => Reply::Broker(brokers::fence(image, *life, rules, &mut records)),
         Command::BeginShutdown(life) => Reply::Broker(brokers::begin_shutdown(image, *life, rules, &mut records)),

@@ -90,6 +90,7 @@ pub(super) fn after_settings(image: &ClusterImage, rules: &Rules<'_>, records: &
         Record::TopicSetting { name, .. } | Record::Setting { resource: Resource::Cluster, name, .. } => {
             name == "min.insync.replicas" || name == "unclean.leader.election.enable"
         }
+        Record::Broker(broker) => image.broker(broker.id).and_then(|before| before.min_in_sync) != broker.min_in_sync,
         _ => false,
     };
     if !records.iter().any(counts) {

@@ -31,6 +31,8 @@ pub struct Broker {
     pub internal: Option<(String, u16)>,
     /// Its rack.
     pub rack: Option<String>,
+    /// The `min.insync.replicas` that it was started with, from 1; an earlier version does not say.
+    pub min_in_sync: Option<u32>,
 }
 
 impl Broker {
@@ -43,7 +45,18 @@ impl Broker {
     #[cfg(test)]
     pub(crate) fn bare(id: BrokerId, epoch: BrokerEpoch) -> Broker {
         let (incarnation, fenced, in_controlled_shutdown) = (Uuid::ZERO, false, false);
-        Broker { id, epoch, served_epoch: None, incarnation, fenced, in_controlled_shutdown, advertised: None, internal: None, rack: None }
+        Broker {
+            id,
+            epoch,
+            served_epoch: None,
+            incarnation,
+            fenced,
+            in_controlled_shutdown,
+            advertised: None,
+            internal: None,
+            rack: None,
+            min_in_sync: None,
+        }
     }
 }
 

@@ -136,6 +136,7 @@ message! {
         id: i32 => 0.., host: Option<String> => 0..; null 0.., port: i32 => 0.., rack: Option<String> => 0..; null 0..,
         epoch: i64 => 0..; tag 0, incarnation: Uuid => 0..; tag 1, fenced: bool => 0..; tag 2, in_controlled_shutdown: bool => 0..; tag 3,
         internal_host: Option<String> => 0..; tag 4; null 0.., internal_port: i32 => 0..; tag 5, served_epoch: i64 => 0..; tag 6; default -1,
+        min_in_sync: i32 => 0..; tag 7,
     }
     RemoveBrokerBody { id: i32 => 0.. }
     TopicBody { name: String => 0.., id: Uuid => 0.. }
@@ -276,6 +277,7 @@ fn broker_body(broker: &Broker) -> BrokerBody {
         host: host(&broker.advertised),
         port: port(&broker.advertised),
         rack: broker.rack.clone(),
+        min_in_sync: broker.min_in_sync.unwrap_or(0).cast_signed(),
         epoch: broker.epoch.get(),
         served_epoch: broker.served_epoch.map_or(-1, BrokerEpoch::get),
         incarnation: broker.incarnation,
@@ -301,6 +303,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
         advertised: address(body.host, body.port)?,
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
+        min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| 0 < *min),
     }))
 }
 
@@ -435,6 +438,7 @@ mod tests {
             advertised: None,
             internal: None,
             rack: None,
+            min_in_sync: None,
         };
         check(&Record::Broker(plain.clone()));
         check(&Record::Broker(Broker {
@@ -447,6 +451,7 @@ mod tests {
             advertised: Some(("a.example".to_owned(), 65_535)),
             internal: Some(("b.example".to_owned(), 1)),
             rack: Some("r".to_owned()),
+            min_in_sync: Some(2),
         }));
         check(&Record::RemoveBroker { id });
         check(&Record::Topic { name: TopicName::new("t").expect("a name"), id: topic });

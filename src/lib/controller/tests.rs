@@ -296,7 +296,7 @@ impl Bench {
     }
 
     /// `1 inc=2 clean rack=east`, clean meaning that nothing was lost since its last life, empty that everything was, alone that it has no internal listener; a second word that is none of these is the rack too.
-    /// `of=4`: its logs are of that epoch; `short=t`: it has opened them, and partition 0 of that topic lacks records.
+    /// `of=4`: its logs are of that epoch; `short=t`: it has opened them, and partition 0 of that topic lacks records; `min=2`: its min.insync.replicas.
     fn registration(&self, words: &[&str]) -> Registration {
         let named = |name: &str| words[1..].iter().find_map(|word| word.strip_prefix(name));
         let broker = BrokerId::new(number(words[0])).expect("an id");
@@ -319,6 +319,7 @@ impl Bench {
             advertised: None,
             internal: Some((format!("n{broker}"), 9093)).filter(|_| !words.contains(&"alone")),
             rack: rack.map(str::to_owned),
+            min_in_sync: named("min=").map(number),
         }
     }
 

@@ -233,6 +233,7 @@ impl Node {
                     advertised: None,
                     internal: None,
                     rack: None,
+                    min_in_sync: None,
                 };
                 around.sends.push((controller, Message::Ask { call: run.register_call, command: Command::RegisterBroker(registration) }));
             }

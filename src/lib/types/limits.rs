@@ -128,6 +128,8 @@ pub const LOOK_UPS_AT_ONCE_MAX: usize = 8;
 pub const ACLS_REPEATED_MAX: usize = 10_000;
 /// What one commit writes beside its metadata, in bytes: each offset repeats the names of its group and topic. Kafka's default is an eighth of it.
 pub const COMMIT_BYTES_MAX: usize = 8 << 20;
+/// A node reports so often within its session at least, or it would be fenced between two reports.
+pub const HEARTBEATS_PER_SESSION_MIN: u64 = 3;
 /// Incidents of one kind that a node tells its operator of in one [`INCIDENTS_TOLD_PERIOD`].
 pub const INCIDENTS_TOLD_MAX: usize = 10;
 /// After this long they are counted anew.

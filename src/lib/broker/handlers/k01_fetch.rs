@@ -169,7 +169,9 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
     // A client must not wait here for records that come long after its login has run out.
     let login_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
-    let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0).min(login_ms.unwrap_or(u64::MAX)));
+    // Nor a follower for more records until it is out of sync for lack of the few that there are.
+    let lag_ms = matches!(fetch.by, Reader::Replica(_)).then(|| cx.node.settings().replica_lag_ms_max / 2);
+    let deadline = since.plus_ms([login_ms, lag_ms].into_iter().flatten().fold(u64::try_from(request.max_wait_ms).unwrap_or(0), u64::min));
     Step::Later(Box::pin(fetch.wait(deadline, tried.unknown())))
 }
 

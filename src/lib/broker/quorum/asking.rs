@@ -2,6 +2,7 @@
 //! of controllers. Also the translation to and from the messages between nodes. Must never decide anything itself.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
@@ -90,7 +91,10 @@ impl Node {
                 let request = ControlRequest { heartbeat: Some(beat_to_wire(&beat)), ..ControlRequest::default() };
                 let response = self.call_controller(leader, Lane::Beat, &request).await?;
                 match response.outcome {
-                    DONE => Ok(BeatAnswer::Known { fenced: response.fenced, index: index_of(&response) }),
+                    DONE => {
+                        self.quorum.granted_ms.store(u64::try_from(response.session_ms).unwrap_or(0), Ordering::Relaxed);
+                        Ok(BeatAnswer::Known { fenced: response.fenced, index: index_of(&response) })
+                    }
                     STALE => Ok(BeatAnswer::Stale),
                     _ => Err(ControlError::NotController),
                 }
@@ -336,6 +340,7 @@ fn register_to_wire(registration: &Registration) -> Register {
         advertised: registration.advertised.as_ref().map(address_to_wire),
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
+        min_in_sync: registration.min_in_sync.unwrap_or(0).cast_signed(),
         short: match &registration.logs {
             Logs::Short(logs) | Logs::Bare(logs) => {
                 logs.iter().map(|(topic, index)| ShortLog { topic: *topic, index: index.get() }).collect()
@@ -396,6 +401,7 @@ fn registration_of(register: Register) -> Option<Registration> {
         advertised: address(register.advertised),
         internal: address(register.internal),
         rack: register.rack,
+        min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| 0 < *min),
     })
 }
 
@@ -454,7 +460,9 @@ pub async fn answer_control(node: &Arc<Node>, peer: BrokerId, request: ControlRe
     }
     let answered = match wish(node, peer, request)? {
         Wish::Beat(beat) => node.beat_here(beat).await.map(|answer| match answer {
-            BeatAnswer::Known { fenced, index } => ControlResponse { fenced, ..done(index) },
+            BeatAnswer::Known { fenced, index } => {
+                ControlResponse { fenced, session_ms: node.settings().broker_session_ms.cast_signed(), ..done(index) }
+            }
             BeatAnswer::Stale => ControlResponse { outcome: STALE, ..ControlResponse::default() },
         }),
         Wish::Command(command) => node.decide_here(command).await.map(control_reply),

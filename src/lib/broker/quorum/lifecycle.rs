@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
+use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
 use super::super::incidents::Incident;
@@ -59,6 +60,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
         advertised: reachable.advertised,
         internal: reachable.internal,
         rack: node.config.settings.get("broker.rack").cloned(),
+        min_in_sync: Some(node.config.settings.get("min.insync.replicas").and_then(|text| text.trim().parse().ok()).unwrap_or(1)),
     };
     let life = tokio::select! {
         life = register(node, &registration) => life,
@@ -189,18 +191,23 @@ async fn report(node: &Arc<Node>, life: BrokerLife, intent: Intent) -> Result<Be
 
 /// Reports to the controller for as long as the node runs: at its interval, and at once to a new controller or when the node was fenced.
 pub async fn beats(node: Arc<Node>) {
-    let settings = node.settings();
-    let (every, session) = (Duration::from_millis(settings.broker_heartbeat_ms), Duration::from_millis(settings.broker_session_ms));
-    drop(settings);
     let silence = AtomicU32::new(0);
     tokio::select! {
-        () = beats_sent(&node, every, session, &silence) => (),
-        () = beats_missed(&node, session, &silence) => (),
+        () = beats_sent(&node, &silence) => (),
+        () = beats_missed(&node, &silence) => (),
     }
 }
 
-async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silence: &AtomicU32) {
-    let round_max = session.max(every);
+/// The time between reports, and a session's length. A controller that was started with a shorter session fences by that.
+fn pace(node: &Node) -> (Duration, Duration) {
+    let settings = node.settings();
+    let granted_ms = Some(node.quorum.granted_ms.load(Ordering::Relaxed)).filter(|ms| (1..settings.broker_session_ms).contains(ms));
+    let every_ms = granted_ms.map_or(settings.broker_heartbeat_ms, |ms| settings.broker_heartbeat_ms.min(ms / HEARTBEATS_PER_SESSION_MIN));
+    (Duration::from_millis(every_ms), Duration::from_millis(granted_ms.unwrap_or(settings.broker_session_ms)))
+}
+
+async fn beats_sent(node: &Arc<Node>, silence: &AtomicU32) {
+    let round_max = Duration::from_millis(node.settings().broker_session_ms);
     let (mut seen, mut fitness) = (node.metadata.watch(), Fitness::new(2 * round_max));
     while let Some(life) = node.quorum.life() {
         // It would be given partitions of which it knows nothing, and keep those that are others' by now. Silent, it is as one that is cut off.
@@ -218,6 +225,7 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
         tokio::select! {
             told = tokio::time::timeout(round_max, report(node, life, fitness.intent(node))) => {
                 if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
+                    let (every, session) = pace(node);
                     *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent..sent + every + session, index));
                     silence.fetch_sub(before, Ordering::Relaxed);
                     note_cut_off(node, false);
@@ -232,7 +240,7 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
             let _ = seen.wait_for(|seen| seen.image.broker(node.id()).is_none_or(|broker| broker.fenced)).await;
         };
         tokio::select! {
-            () = tokio::time::sleep_until(sent + every) => (),
+            () = tokio::time::sleep_until(sent + pace(node).0) => (),
             _ = node.quorum.roles.changed_from(role) => (),
             () = fenced => tokio::time::sleep(AGAIN).await,
         }
@@ -240,11 +248,11 @@ async fn beats_sent(node: &Arc<Node>, every: Duration, session: Duration, silenc
 }
 
 /// Counts for how long no report was answered, in steps: a process that stood still has missed what was said meanwhile, and that is one step.
-async fn beats_missed(node: &Node, session: Duration, silence: &AtomicU32) {
-    let step = (session / SESSION_STEPS).max(Duration::from_millis(1));
+async fn beats_missed(node: &Node, silence: &AtomicU32) {
     let mut is_told = false;
     loop {
-        tokio::time::sleep(step).await;
+        let (_, session) = pace(node);
+        tokio::time::sleep((session / SESSION_STEPS).max(Duration::from_millis(1))).await;
         let is_long = SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1;
         is_told &= is_long;
         if is_long {

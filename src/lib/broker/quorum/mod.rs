@@ -26,7 +26,7 @@ use std::io;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -74,6 +74,8 @@ pub struct QuorumHandle {
     life: Mutex<Option<BrokerLife>>,
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     cut_off: watch::Sender<bool>,
+    /// The length of a session at the last other node that was the controller, in milliseconds; 0 where none has said.
+    granted_ms: AtomicU64,
     /// The last report that was answered: from when it was sent until when that is recent, and how far the controller was then.
     answered: Mutex<Option<(Range<Instant>, u64)>>,
     /// Whether this node has begun to stop.
@@ -127,6 +129,7 @@ impl QuorumHandle {
             incarnation,
             life: Mutex::default(),
             cut_off: watch::channel(false).0,
+            granted_ms: AtomicU64::new(0),
             answered: Mutex::default(),
             stops: AtomicBool::new(false),
             threads: Mutex::default(),

@@ -27,6 +27,7 @@ message! {
         internal: Option<Address> => 0..; null 0..,
         rack: Option<String> => 0..; null 0..,
         short: Vec<ShortLog> => 0..; tag 0,
+        min_in_sync: i32 => 0..; tag 1,
     }
     /// A partition of which a node that is registered has lost committed records, or holds none.
     ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
@@ -57,7 +58,7 @@ message! {
     CreateOnDemand { names: Vec<String> => 0.. }
     /// A credential of the user who is made where there is none, as in AlterUserScramCredentials.
     FirstCredential { user: String => 0.., mechanism: i8 => 0.., iterations: i32 => 0.., salt: Bytes => 0.., salted: Bytes => 0.. }
-    /// What came of it.
+    /// What came of it. A heartbeat is told for how long the controller would wait for the next one.
     ControlResponse {
         outcome: i8 => 0..,
         leader: i32 => 0..; default -1,
@@ -68,6 +69,7 @@ message! {
         altered: Vec<PartitionAnswer> => 0..,
         producer_id: i64 => 0..; default -1,
         leader_address: Option<String> => 0..; tag 0; null 0..,
+        session_ms: i64 => 0..; tag 1,
     }
     /// The state of a partition after a wish, or why it was not granted (a code of Kafka's).
     PartitionAnswer {
