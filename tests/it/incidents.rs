@@ -1,8 +1,14 @@
 //! What nodes tell their operator of that which clients have felt. It knows the real binary from outside only.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::process::Stdio;
 
-use crate::cli_records::{klog, ok};
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::cli_records::ok;
 use crate::place::Place;
 use crate::support::{LONG, LONG_SESSION, Node, ONE_CONTROLLER, until};
 
@@ -48,7 +54,7 @@ fn a_follower_that_lags_and_records_that_an_unclean_election_costs_are_told_of()
     tells(&place, &all, "t-0 got a leader that was out of sync");
     place.cluster("heal").good();
     place.cluster("start 4").good();
-    tells(&place, &[4], "t-0: this replica gives up the offsets from 0 to before 1");
+    tells(&place, &[4], "t-0: this replica gives up the offsets from 0 to before 1, which its leader does not have");
 }
 
 #[test]
@@ -66,26 +72,53 @@ fn a_node_that_stops_is_no_incident_but_who_controls_in_its_place() {
 }
 
 #[test]
+fn a_node_that_is_started_anew_does_not_miss_itself() {
+    let place = Place::with_nodes(1);
+    ["restart", "down"].into_iter().for_each(|verb| drop(place.cluster(verb).good()));
+    assert!(said(&place, &[1]).lines().all(|line| line.contains("ready on")), "{}", said(&place, &[1]));
+}
+
+#[test]
 fn a_member_that_falls_silent_is_told_of() {
     let node = Node::start_with(&["--set", "group.min.session.timeout.ms=100"]);
     ok(&node, &["produce", "t"], b"a\n");
     let words = ["t", "-g", "g", "--protocol", "classic", "-X", "session.timeout.ms=1000", "-X", "heartbeat.interval.ms=100"];
     let mut member = crate::cli_consume::Following::start(&node, &words);
     member.expect("a\n");
-    member.signal(nix::sys::signal::Signal::SIGKILL);
+    member.signal(Signal::SIGKILL);
     node.has_said("is out of group 'g': it was silent");
+}
+
+const LOGINS: [&str; 4] = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"];
+const PASSWORD: (&str, &str) = ("KLOG_NEW_PASSWORD", "s3cret");
+
+fn guess(address: &str, mechanism: &str) {
+    let who = format!("-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username=eve -X sasl.password=x");
+    Place::new().words(&format!("topic list -b {address} {who}")).bad(1, &[]);
 }
 
 #[test]
 fn logins_that_fail_are_told_of_without_the_name() {
-    let (folder, words) = (tempfile::tempdir().unwrap(), ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"]);
-    let node = Node::open_with(&folder.path().join("data"), &words, ("KLOG_NEW_PASSWORD", "s3cret"));
-    for (mechanism, why) in [("SCRAM-SHA-256", "the user or the password is wrong"), ("PLAIN", "its mechanism is not among")] {
-        let properties =
-            ["security.protocol=SASL_PLAINTEXT", &format!("sasl.mechanism={mechanism}"), "sasl.username=eve", "sasl.password=x"];
-        let words: Vec<&str> = ["topic", "list"].into_iter().chain(properties.into_iter().flat_map(|one| ["-X", one])).collect();
-        assert!(!klog(&node, &words, b"").status.success());
-        node.has_said(&format!("a login from 127.0.0.1 has failed: {why}"));
-    }
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::open_with(&folder.path().join("data"), &LOGINS, PASSWORD);
+    // So many that no more of their kind are told.
+    (0..10).for_each(|_| guess(node.address(), "PLAIN"));
+    node.has_said("a login from 127.0.0.1 has failed: its mechanism is not among sasl.enabled.mechanisms; more of this kind");
+    guess(node.address(), "SCRAM-SHA-256");
+    node.has_said("a login from 127.0.0.1 has failed: the user or the password is wrong");
     assert!(!node.stderr().contains("'eve'"));
+}
+
+#[test]
+fn a_node_stops_though_nobody_reads_what_it_says() {
+    let (place, (_unread, mut stderr)) = (Place::new(), std::io::pipe().unwrap());
+    let bytes_len = fcntl(&stderr, FcntlArg::F_GETPIPE_SZ).unwrap();
+    stderr.write_all(&vec![b'\n'; usize::try_from(bytes_len).unwrap()]).unwrap();
+    let mut serve = place.command(&["serve", "--listen", "127.0.0.1:0", "--json", "--data"]);
+    serve.arg(place.path("data")).args(LOGINS).envs([PASSWORD]).stdout(Stdio::piped()).stderr(stderr);
+    let mut node = serve.spawn().unwrap();
+    let ready = BufReader::new(node.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    guess(serde_json::from_str::<serde_json::Value>(&ready).unwrap()["address"].as_str().unwrap(), "SCRAM-SHA-256");
+    kill(Pid::from_raw(node.id().cast_signed()), Signal::SIGTERM).unwrap();
+    assert!(until("it has ended", LONG, || node.try_wait().unwrap()).success());
 }

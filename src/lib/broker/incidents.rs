@@ -29,19 +29,21 @@ pub(super) enum Incident {
     Controls { before: BrokerId, term: u64 },
     #[error("node {id} is taken out of the cluster: {}", if *is_dead { "its process has ended" } else { "it was silent for broker.session.timeout.ms" })]
     Fenced { id: BrokerId, is_dead: bool },
-    #[error("node {id} is out of sync in {first}{}: it was behind for replica.lag.time.max.ms", and_others(*others_count))]
+    #[error("node {id} is out of sync in {first}{}: it was behind for replica.lag.time.max.ms, or its leader has lost it", and_others(*others_count))]
     Lags { id: BrokerId, first: TopicPartition, others_count: usize },
     #[error("{first}{} got a leader that was out of sync (an unclean election): committed records may be lost", and_others(*others_count))]
     Unclean { first: TopicPartition, others_count: usize },
-    #[error("{tp}: this replica gives up the offsets from {} to before {}, where its leader has others; only acks=1 may have been promised them", cut.start, cut.end)]
+    #[error("{tp}: this replica gives up the offsets from {} to before {}, which its leader does not have", cut.start, cut.end)]
     Cut { tp: TopicPartition, cut: Range<Offset> },
-    #[error("{tp}: this replica gives up the offsets from {} to before {}, where its leader has others; those before {committed} were committed", cut.start, cut.end)]
+    #[error("{tp}: this replica gives up the offsets from {} to before {}, which its leader does not have; at least those before {committed} were committed", cut.start, cut.end)]
     CutCommitted { tp: TopicPartition, cut: Range<Offset>, committed: Offset },
     #[error("member {member:.255} is out of group '{group:.255}': {}", why_out(*why))]
     Expelled { group: GroupId, member: String, why: Expulsion },
     /// Without the user's name, which may be a password in the wrong place.
+    #[error("a login from {} has failed: the user or the password is wrong", host.trim_start_matches('/'))]
+    WrongPassword { host: Arc<str> },
     #[error("a login from {} has failed: {why}", host.trim_start_matches('/'))]
-    Login { host: Arc<str>, why: &'static str },
+    NoLogin { host: Arc<str>, why: String },
 }
 
 fn and_others(count: usize) -> String {
@@ -54,7 +56,7 @@ fn and_others(count: usize) -> String {
 
 fn why_out(why: Expulsion) -> &'static str {
     match why {
-        Expulsion::Silent => "it was silent for its session's length",
+        Expulsion::Silent => "it was silent for its session's length (as is a static member that was closed)",
         Expulsion::Late => "it did not do its part of a rebalance in time (max.poll.interval.ms)",
     }
 }
@@ -62,13 +64,11 @@ fn why_out(why: Expulsion) -> &'static str {
 /// What the controller has done to others with these records, which have made `now` of `before`.
 pub(super) fn decided(before: &ClusterImage, now: &ClusterImage, records: &[Record], is_dead: impl Fn(BrokerId) -> bool) -> Vec<Incident> {
     let is_active = |image: &ClusterImage, id| image.broker(id).is_some_and(Broker::is_active);
-    let (mut incidents, mut unclean, mut lagging) = (Vec::new(), BTreeSet::new(), BTreeMap::<_, BTreeSet<_>>::new());
+    let (mut fenced, mut unclean, mut lagging) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::<_, BTreeSet<_>>::new());
     for record in records {
         match record {
             Record::Broker(broker) if broker.fenced && is_active(before, broker.id) => {
-                // One that has registered anew is fenced too, and was not silent.
-                let is_replaced = before.broker(broker.id).is_some_and(|old| old.epoch != broker.epoch);
-                incidents.push(Incident::Fenced { id: broker.id, is_dead: is_replaced || is_dead(broker.id) });
+                fenced.insert(broker.id);
             }
             Record::Partition { topic, index, partition } => {
                 let Some(topic) = before.topic_by_id(*topic) else { continue };
@@ -85,6 +85,9 @@ pub(super) fn decided(before: &ClusterImage, now: &ClusterImage, records: &[Reco
             _ => (),
         }
     }
+    // One that has registered anew is fenced for that: all nodes may have been stopped, and started again.
+    fenced.retain(|id| before.broker(*id).map(|broker| broker.epoch) == now.broker(*id).map(|broker| broker.epoch));
+    let mut incidents = Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
     incidents.extend(unclean.pop_first().map(|first| Incident::Unclean { first, others_count: unclean.len() }));
     let lags = |(id, mut all): (_, BTreeSet<_>)| Some(Incident::Lags { id, first: all.pop_first()?, others_count: all.len() });
     incidents.extend(lagging.into_iter().filter_map(lags));

@@ -135,7 +135,7 @@ pub const INCIDENTS_TOLD_MAX: usize = 10;
 /// After this long they are counted anew.
 pub const INCIDENTS_TOLD_PERIOD: Duration = Duration::from_secs(60);
 /// Lines for the operator that wait to be taken; further incidents are dropped. Where klog is a library there may be nobody who takes them.
-pub const INCIDENTS_UNSAID_MAX: usize = 1_000;
+pub const INCIDENTS_UNSAID_MAX: usize = DENIALS_TOLD_MAX / 2;
 /// Different denials that a node tells its operator of in one [`DENIALS_TOLD_PERIOD`].
 pub const DENIALS_TOLD_MAX: usize = 100;
 /// Those of one user among them.

@@ -8,6 +8,7 @@ use std::convert::Infallible;
 use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
@@ -26,6 +27,8 @@ use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
 
+/// How long a node that has stopped waits for stderr to take what is left to say.
+const LAST_WORDS_MAX: Duration = Duration::from_millis(200);
 /// Beside the workers: two of the quorum, one that wakes, and one for the disk.
 const OWN_THREADS_MIN: usize = 4;
 
@@ -62,7 +65,7 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     let (opened, node) = oneshot::channel::<Arc<Node>>();
     let early_notices = async {
         let Ok(node) = node.await else { return std::future::pending().await };
-        tell_notices(node.partitions.notices(), talk).await
+        tell_notices(node.partitions.notices(), async |lines| say(lines, talk)).await
     };
     let mut server = tokio::select! {
         started = Server::start_watched(config, |node| _ = opened.send(Arc::clone(node))) => started.map_err(not_started)?,
@@ -72,7 +75,7 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     };
     let node = Arc::clone(server.node());
     let notices = node.partitions.notices();
-    notices.take().into_iter().for_each(|notice| talk.warn(notice));
+    say(notices.take(), talk);
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let told = if talk.json {
         talk.object(&json!({ "id": id.get(), "address": server.address().to_string(), "data": data, "metrics": metrics }))
@@ -91,18 +94,36 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
         why = server.failed() => Some(why),
         never = disk => match never {},
         never = compaction => match never {},
-        never = tell_notices(notices, talk) => match never {},
+        never = tell_notices(notices, async |lines| say_aside(lines, talk).await) => match never {},
     };
     let stopped = server.stop().await;
+    let _ = tokio::time::timeout(LAST_WORDS_MAX, say_aside(notices.take(), talk)).await;
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node cannot go on: {why}")))?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without writing everything down: {error}"))
 }
 
-/// Says on stderr what the node finds wrong in its data folder.
-async fn tell_notices(notices: &Notices, talk: Talk) -> Infallible {
+/// Has it said what the node finds wrong in its data folder, and what has happened to it.
+async fn tell_notices(notices: &Notices, say: impl AsyncFn(Vec<String>)) -> Infallible {
     loop {
         notices.added().await;
-        notices.take().into_iter().for_each(|notice| talk.warn(notice));
+        say(notices.take()).await;
+    }
+}
+
+fn say(lines: Vec<String>, talk: Talk) {
+    lines.into_iter().for_each(|line| talk.warn(line));
+}
+
+/// On a thread for which nobody has to wait: anybody's failed logins can fill a pipe that is not read, and signals must be heard all the same.
+async fn say_aside(lines: Vec<String>, talk: Talk) {
+    let ((done, said), copy) = (oneshot::channel(), lines.clone());
+    let saying = move || {
+        say(copy, talk);
+        done.send(())
+    };
+    match std::thread::Builder::new().spawn(saying) {
+        Ok(_) => _ = said.await,
+        Err(_) => say(lines, talk),
     }
 }
 

@@ -35,8 +35,6 @@ use super::turn::Turn;
 const LOGIN_MAX: Duration = Duration::from_secs(60);
 /// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
 const FAILED_REST: Duration = Duration::from_millis(100);
-/// What the operator is told of it.
-const NOT_PROVEN: &str = "the user or the password is wrong";
 
 /// Who is made at a start where the cluster has no user yet.
 #[derive(Clone, Debug)]
@@ -140,7 +138,7 @@ impl Visitor<'_> {
                 let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
                 answers.put(api, version, correlation_id, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[]);
                 if mechanism.is_none() {
-                    self.tell_failed("its mechanism is not among sasl.enabled.mechanisms");
+                    self.tell_failed("its mechanism is not among sasl.enabled.mechanisms".to_owned());
                 }
                 self.send().await?;
                 let mechanism = mechanism.ok_or(Close)?;
@@ -151,7 +149,7 @@ impl Visitor<'_> {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let mechanism = chosen.mechanism;
-                let stepped = self.step(chosen, &request.auth_bytes).await;
+                let stepped = self.step(chosen, &request.auth_bytes).await.inspect_err(|error| self.tell_refused(error));
                 let failed = stepped.is_err();
                 let (user, response) = match stepped {
                     Ok((user, auth_bytes)) => {
@@ -160,7 +158,6 @@ impl Visitor<'_> {
                         (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
                     }
                     Err(_) => {
-                        self.tell_failed(NOT_PROVEN);
                         tokio::time::sleep(FAILED_REST).await;
                         let text = format!(
                             "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
@@ -179,13 +176,21 @@ impl Visitor<'_> {
         }
     }
 
-    fn tell_failed(&self, why: &'static str) {
-        self.cx.node.partitions.notices().happened(&Incident::Login { host: Arc::clone(&self.cx.client_host), why });
+    fn tell_refused(&self, error: &ScramError) {
+        match error {
+            ScramError::Password => {
+                self.cx.node.partitions.notices().happened(&Incident::WrongPassword { host: self.cx.client_host.clone() })
+            }
+            other => self.tell_failed(other.to_string()),
+        }
+    }
+
+    fn tell_failed(&self, why: String) {
+        self.cx.node.partitions.notices().happened(&Incident::NoLogin { host: self.cx.client_host.clone(), why });
     }
 
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
-        let Ok((user, answer)) = self.step(chosen, message).await else {
-            self.tell_failed(NOT_PROVEN);
+        let Ok((user, answer)) = self.step(chosen, message).await.inspect_err(|error| self.tell_refused(error)) else {
             tokio::time::sleep(FAILED_REST).await;
             return Err(Close);
         };
@@ -204,7 +209,7 @@ impl Visitor<'_> {
                 Ok((None, answer.into()))
             }
             LoginStep::Proven(user, _) | LoginStep::Claimed(user, _) if self.is_known && *user != *self.cx.user => {
-                Err(ScramError::Password)
+                Err(ScramError::ForAnother)
             }
             LoginStep::Proven(user, answer) => Ok((Some(user), answer.into())),
             LoginStep::Claimed(user, password) => {
@@ -215,7 +220,11 @@ impl Visitor<'_> {
                 let check = self.cx.node.password_checks.run(move || credential.is_of(mechanism, password.reveal()));
                 // Nor must those who have given up stay in line, when each of them is back with another connection.
                 let checked = Presence::new(None).wait_for(self.line.socket(), check).await;
-                if checked == Ok(Some(true)) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) }
+                match checked {
+                    Ok(Some(true)) => Ok((Some(user), Bytes::new())),
+                    Ok(Some(false)) => Err(ScramError::Password),
+                    Ok(None) | Err(_) => Err(ScramError::Refused("the password was not checked in time".to_owned())),
+                }
             }
         }
     }

@@ -511,7 +511,9 @@ impl Group {
         if turn.now.tick < member.deadline {
             return turn.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.armed, member.deadline);
         }
-        turn.expels(&self.id, id, Expulsion::Silent);
+        if !member.current.is_away {
+            turn.expels(&self.id, id, Expulsion::Silent);
+        }
         self.remove_consumers(turn, std::slice::from_ref(id));
     }
 
