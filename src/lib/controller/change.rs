@@ -11,7 +11,7 @@
 //! | the first of the replicas that is active, of those that have lost least | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
 use crate::types::{BrokerId, PartitionIndex};
@@ -27,8 +27,8 @@ static NONE: Settings = Settings::new();
 pub(super) struct Electorate<'a> {
     layers: Layers<'a>,
     min_in_sync: &'static Key,
-    /// The least that any node was started with.
-    min_in_sync_of_nodes: Option<u32>,
+    /// What nodes were started with.
+    min_in_sync_of: BTreeMap<BrokerId, usize>,
     unclean: &'static Key,
     /// Not fenced.
     alive: BTreeSet<BrokerId>,
@@ -40,6 +40,8 @@ pub(super) struct Electorate<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct ElectionRules {
     min_in_sync: usize,
+    /// Neither the topic nor the cluster has it set, so each leader goes by what it was started with.
+    is_min_in_files: bool,
     unclean: bool,
 }
 
@@ -51,7 +53,7 @@ impl<'a> Electorate<'a> {
         Electorate {
             layers: Layers { node: &NONE, cluster: image.settings(&Resource::Cluster), fixed: rules.fixed },
             min_in_sync: key("min.insync.replicas"),
-            min_in_sync_of_nodes: image.brokers().filter_map(|broker| broker.min_in_sync).min(),
+            min_in_sync_of: image.brokers().filter_map(|broker| Some((broker.id, usize::try_from(broker.min_in_sync?).ok()?))).collect(),
             unclean: key("unclean.leader.election.enable"),
             alive: those(|broker| !broker.fenced),
             active: those(Broker::is_active),
@@ -89,12 +91,15 @@ impl<'a> Electorate<'a> {
             Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
             other => unreachable!("min.insync.replicas is a number, not {other:?}"),
         };
-        // A leader goes by its own file then. One that is content with fewer commits what those of the ELR do not get.
-        let is_in_files = [&topic.settings, self.layers.cluster].iter().all(|set| !set.contains_key(self.min_in_sync.name));
-        let least = self.min_in_sync_of_nodes.filter(|_| is_in_files).and_then(|least| usize::try_from(least).ok());
-        let min = least.map_or(min, |least| least.min(min));
+        let is_min_in_files = [&topic.settings, self.layers.cluster].iter().all(|set| !set.contains_key(self.min_in_sync.name));
         let unclean = self.layers.own(self.unclean, &topic.settings) == Some(Value::Boolean(true));
-        ElectionRules { min_in_sync: min, unclean }
+        ElectionRules { min_in_sync: min, is_min_in_files, unclean }
+    }
+
+    /// With how few in sync a leader among these replicas may commit: those of the ELR would not get that.
+    fn least_in_sync(&self, rules: ElectionRules, replicas: &[BrokerId]) -> usize {
+        let of_files = replicas.iter().filter_map(|id| self.min_in_sync_of.get(id).copied()).filter(|_| rules.is_min_in_files);
+        of_files.fold(rules.min_in_sync.min(replicas.len()), usize::min)
     }
 
     /// Lets `step` begin a change of each partition that it wants to change, and records what comes of it. Returns how many have changed.
@@ -256,7 +261,7 @@ impl<'a> Next<'a> {
     /// What comes of it; nothing where the partition stays as it is.
     pub(super) fn settle(mut self, electorate: &Electorate<'_>, rules: ElectionRules) -> Option<Partition> {
         self.settle_reassignment();
-        self.settle_elr(rules);
+        self.settle_elr(electorate.least_in_sync(rules, &self.to.replicas));
         self.settle_leader(electorate, rules);
         let Next { now, mut to, .. } = self;
         to.emptied.retain(|id| !to.isr.contains(id) && to.replicas.contains(id));
@@ -294,9 +299,9 @@ impl<'a> Next<'a> {
     }
 
     /// Who leaves an ISR that is too small is remembered, for nothing is committed until it is large enough again.
-    fn settle_elr(&mut self, rules: ElectionRules) {
+    fn settle_elr(&mut self, min_in_sync: usize) {
         let to = &mut self.to;
-        if rules.min_in_sync.min(to.replicas.len()) <= to.isr.len() {
+        if min_in_sync <= to.isr.len() {
             to.elr.clear();
             to.last_known_elr.clear();
             return;
