@@ -132,17 +132,22 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
     let (data, mut state) = (data.display(), DiskState::Good);
     while disk.changed().await.is_ok() {
         let before = std::mem::replace(&mut state, *disk.borrow_and_update());
-        talk.warn(match state {
+        let line = match state {
             DiskState::Full => format!("the disk of {data} is full: records are refused, or left to other nodes, until there is room"),
             DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: start the node again once it is well"),
             DiskState::Unwritable => {
-                format!("{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can")
+                format!(
+                    "{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can"
+                )
             }
-            DiskState::Faltering => format!("the disk of {data} gives errors, or hangs: other nodes lead until that passes, unless one of them is out, too"),
+            DiskState::Faltering => {
+                format!("the disk of {data} gives errors, or hangs: other nodes lead until that passes, unless one of them is out, too")
+            }
             DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has had no trouble for a while"),
             DiskState::Good if before == DiskState::Unwritable => format!("{data} can be written to again"),
             DiskState::Good => format!("the disk of {data} has room again"),
-        });
+        };
+        say_aside(vec![line], talk).await;
     }
     std::future::pending().await
 }
@@ -153,10 +158,11 @@ const COMPACTION_NEEDS: &str = "it needs whole segments (klog log verify), and r
 async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Talk) -> Infallible {
     while failure.changed().await.is_ok() {
         let why = failure.borrow_and_update().clone();
-        talk.warn(match why {
+        let line = match why {
             Some(why) => format!("compaction fails and is tried again: {why}; {COMPACTION_NEEDS}"),
             None => "compaction works again".to_owned(),
-        });
+        };
+        say_aside(vec![line], talk).await;
     }
     std::future::pending().await
 }

@@ -32,6 +32,8 @@ use super::leader_endpoints;
 const TOPIC_ID_VERSION: i16 = 13;
 /// First version in which a replica that does not lead answers consumers (KIP-392).
 const ANY_REPLICA_VERSION: i16 = 11;
+/// A follower's wait is cut to no less than this, in milliseconds, for it asks again at once.
+const REPLICA_WAIT_MS_MIN: i32 = 100;
 /// First version that tells who leads now (KIP-951).
 const CURRENT_LEADER_VERSION: i16 = 16;
 /// Of one answer no more than this is copied, however many partitions have a little: what a client does not read lies in memory until it does.
@@ -123,6 +125,12 @@ impl Part {
 pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step<FetchResponse> {
     let by_id = TOPIC_ID_VERSION <= version;
     let now = cx.node.clock().tick();
+    let by = reader_of(cx, &request, now);
+    if let Reader::Replica(_) = by {
+        // It must not wait for more records until it is out of sync for lack of the few that there are.
+        let in_time_ms = i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
+        request.max_wait_ms = request.max_wait_ms.min(in_time_ms.max(REPLICA_WAIT_MS_MIN));
+    }
     let context = if FetchSessions::is_sessionless(&request) {
         Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(&mut request, by_id)))
     } else {
@@ -150,7 +158,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
         is_over_quota,
         isolation,
         loads_count: 0,
-        by: reader_of(cx, &request, now),
+        by,
         rack: (ANY_REPLICA_VERSION <= version && !request.rack_id.is_empty() && cx.node.settings().rack_aware).then_some(request.rack_id),
     };
     if let Reader::Replica(Copying { id, .. }) = fetch.by
@@ -169,9 +177,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     let since = fetch.context.round.as_ref().filter(|_| matches!(fetch.by, Reader::Replica(_))).map_or(now, |round| round.read_all);
     // A client must not wait here for records that come long after its login has run out.
     let login_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
-    // Nor a follower for more records until it is out of sync for lack of the few that there are.
-    let lag_ms = matches!(fetch.by, Reader::Replica(_)).then(|| cx.node.settings().replica_lag_ms_max / 2);
-    let deadline = since.plus_ms([login_ms, lag_ms].into_iter().flatten().fold(u64::try_from(request.max_wait_ms).unwrap_or(0), u64::min));
+    let deadline = since.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0).min(login_ms.unwrap_or(u64::MAX)));
     Step::Later(Box::pin(fetch.wait(deadline, tried.unknown())))
 }
 

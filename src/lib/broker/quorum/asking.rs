@@ -86,7 +86,10 @@ impl Node {
     pub async fn beat(self: &Arc<Self>, beat: Beat) -> Result<BeatAnswer, ControlError> {
         let role = self.quorum.roles.role();
         match role.leader {
-            _ if role.i_lead => self.beat_here(beat).await,
+            _ if role.i_lead => {
+                self.quorum.granted_ms.store(0, Ordering::Relaxed);
+                self.beat_here(beat).await
+            }
             Some(leader) if leader != self.id() => {
                 let request = ControlRequest { heartbeat: Some(beat_to_wire(&beat)), ..ControlRequest::default() };
                 let response = self.call_controller(leader, Lane::Beat, &request).await?;

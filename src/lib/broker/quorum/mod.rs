@@ -74,7 +74,7 @@ pub struct QuorumHandle {
     life: Mutex<Option<BrokerLife>>,
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     cut_off: watch::Sender<bool>,
-    /// The length of a session at the last other node that was the controller, in milliseconds; 0 where none has said.
+    /// The length of a session at the controller that answered last, in milliseconds; 0 where that is this node, or it has not said.
     granted_ms: AtomicU64,
     /// The last report that was answered: from when it was sent until when that is recent, and how far the controller was then.
     answered: Mutex<Option<(Range<Instant>, u64)>>,
