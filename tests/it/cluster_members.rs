@@ -27,12 +27,6 @@ fn replicas(place: &Place, topic: &str) -> Value {
     described["topics"][0]["partitions"][0]["replicas"].clone()
 }
 
-fn write(place: &Place, topic: &str, line: &str) {
-    let file = place.path("line");
-    fs::write(&file, line).unwrap();
-    place.klog(&["produce", "-q", topic, "-l", file.to_str().unwrap()]).good();
-}
-
 fn read(place: &Place, topic: &str) -> String {
     place.klog(&["consume", "-q", "-e", topic]).good().stdout
 }
@@ -42,7 +36,7 @@ fn a_cluster_that_a_voter_has_left_comes_back_with_its_records() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();
     place.klog(&["topic", "create", "-q", "t", "-p", "1", "-r", "2"]).good();
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     place.ended("decommission 3 -y").good();
     place.ended("restart 2").good();
     place.cluster("down").good();
@@ -87,7 +81,7 @@ fn voters_go_until_one_is_left() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();
     place.klog(&["topic", "create", "-q", "t", "--assign", "3"]).good();
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     place.ended("decommission 3 -y").good();
     place.ended("decommission 2 -y").good();
     assert_eq!((ids(&place), roles(&place)), (vec![1], vec!["controller".to_owned()]));
@@ -102,7 +96,7 @@ fn the_only_voter_goes_when_another_node_has_taken_its_place() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
     place.klog(&["topic", "create", "-q", "t"]).good();
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     place.cluster("add").good();
     place.ended("decommission 1 -y").good();
     assert_eq!((ids(&place), roles(&place)), (vec![2], vec!["controller".to_owned()]));
@@ -127,7 +121,7 @@ fn a_cluster_that_grew_to_three_nodes_outlives_its_first() {
         let leads = |node: &Value| node["leader_of"].as_i64().unwrap_or(0);
         (status["nodes"].as_array().unwrap()[1..].iter().map(leads).sum::<i64>() == 3).then_some(())
     });
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     // What was written down of who votes is enough for the others to find each other again.
     place.cluster("stop 2 3").good();
     place.ended("start 2 3").good();
@@ -225,7 +219,7 @@ fn what_comes_to_a_node_that_goes_is_moved_too() {
     let place = Place::new();
     place.cluster("up -d -n 2 --port auto").good();
     place.klog(&["topic", "create", "-q", "t", "--assign", "2"]).good();
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut cluster = Cluster::open(&Home::at(&place.clusters().join("dev"))).await.unwrap();
         cluster.decommission(BrokerId::new(2).unwrap(), &mut Begun::default()).await.unwrap();
@@ -424,7 +418,7 @@ fn who_adds_a_third_node_is_told_what_does_not_outlive_one() {
     let place = Place::new();
     let named = |words: &[&str]| Did::of(&place.command(words).env("KLOG_CLUSTER", "other").output().unwrap()).good();
     named(&["cluster", "up", "-d", "-n", "1", "--port", "auto", "--set", "offsets.topic.num.partitions=1"]);
-    write(&place, "t", "a\n");
+    place.produce("t", "a\n");
     named(&["consume", "t", "-g", "g", "-e"]);
     assert_eq!(named(&["cluster", "add"]).stderr, "");
     assert!(named(&["cluster", "add"]).stderr.contains("klog topic replicas __consumer_offsets -r 3"));

@@ -1,6 +1,5 @@
 //! What nodes tell their operator of that which clients have felt. It knows the real binary from outside only.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
@@ -20,11 +19,6 @@ fn said(place: &Place, nodes: &[i32]) -> String {
 pub fn tells(place: &Place, nodes: &[i32], words: &str) {
     let line = until(words, LONG, || said(place, nodes).lines().find(|line| line.contains(words)).map(str::to_owned));
     assert!(line.split(' ').any(|word| word.parse::<jiff::Timestamp>().is_ok()), "{line}");
-}
-
-pub fn write(place: &Place, words: &str) {
-    fs::write(place.path("line"), "a").unwrap();
-    place.words(&format!("produce {words} -l {}", place.path("line").display())).good();
 }
 
 #[test]
@@ -47,7 +41,7 @@ fn a_follower_that_lags_and_records_that_an_unclean_election_costs_are_told_of()
     let all = [1, 2, 3, 4, 5];
     place.words("topic create t --assign 4:5 -c min.insync.replicas=1 -c unclean.leader.election.enable=true").good();
     place.cluster("partition 4 5").good();
-    write(&place, "t");
+    place.produce("t", "a");
     tells(&place, &all, "node 5 is out of sync in t-0:");
     place.cluster("kill 4").good();
     tells(&place, &all, "node 4 is taken out of the cluster: its process has ended");
@@ -63,7 +57,7 @@ fn a_node_that_stops_is_no_incident_but_who_controls_in_its_place() {
     until("none is missed", LONG, || {
         let place = Place::with_nodes(3);
         place.words("topic create t -p 3 -r 3").good();
-        write(&place, "t");
+        place.produce("t", "a");
         place.cluster("restart --rolling").good();
         tells(&place, &[1, 2, 3], "is the controller in place of node");
         let said = said(&place, &[1, 2, 3]);

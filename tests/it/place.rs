@@ -91,6 +91,12 @@ impl Place {
         self.klog(&words.split(' ').collect::<Vec<_>>())
     }
 
+    /// `klog produce WORDS…` of one line, which is stored.
+    pub fn produce(&self, words: &str, line: &str) {
+        fs::write(self.path("line"), line).unwrap();
+        self.words(&format!("produce -q {words} -l {}", self.path("line").display())).good();
+    }
+
     /// `klog cluster WORDS…`
     pub fn cluster(&self, words: &str) -> Did {
         self.klog(&["cluster"].into_iter().chain(words.split_whitespace()).collect::<Vec<_>>())

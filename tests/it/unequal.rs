@@ -1,6 +1,6 @@
 //! Nodes of one cluster that were started with different settings, as amid a rolling change. It knows the real binary from outside only.
 
-use crate::incidents::{tells, write};
+use crate::incidents::tells;
 use crate::place::Place;
 use crate::support::{LONG, LONG_SESSION, ONE_CONTROLLER, until};
 
@@ -17,9 +17,9 @@ fn with_own(node: i32, settings: &str) -> Place {
 fn what_a_leader_has_committed_alone_outlasts_a_controller_that_asks_for_two() {
     let place = with_own(1, "min.insync.replicas: 2, broker.session.timeout.ms: 20000");
     place.words("topic create t --assign 2:3").good();
-    write(&place, "t");
+    place.produce("t", "a");
     place.cluster("stop 3").good();
-    write(&place, "t");
+    place.produce("t", "a");
     for verb in ["kill 2", "start 3", "start 2"] {
         place.cluster(verb).good();
     }
@@ -42,5 +42,5 @@ fn a_follower_that_would_wait_for_more_records_stays_in_sync() {
     let settings = ["replica.fetch.wait.max.ms=600000", "replica.fetch.min.bytes=100000", "replica.lag.time.max.ms=3000", LONG_SESSION];
     place.cluster(&format!("up -d --port auto --set {}", settings.join(" --set "))).good();
     place.words("topic create t --assign 1:2 -c min.insync.replicas=2").good();
-    (0..2).for_each(|_| write(&place, "t -X delivery.timeout.ms=20000 -X request.timeout.ms=15000"));
+    (0..2).for_each(|_| place.produce("t -X delivery.timeout.ms=20000 -X request.timeout.ms=15000", "a"));
 }
