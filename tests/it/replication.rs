@@ -1,6 +1,8 @@
 //! Three nodes that copy from each other: what is acknowledged is on all that are in sync, and outlives the leader.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -24,6 +26,7 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
 
+use crate::place::Place;
 use crate::raw::Raw;
 use crate::support::{LONG, until};
 use crate::trio::{Nodes, id};
@@ -31,6 +34,9 @@ use crate::trio::{Nodes, id};
 const TOPIC: &str = "copied";
 /// Nobody is taken for dead, or for too slow, because the machine stood still: only whose process ended is.
 pub const PATIENT: [&str; 2] = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
+
+/// Each node is in a rack of its own, `r` and its number, from which it is read.
+const RACKS: [&str; 2] = ["broker.rack=r", "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"];
 
 /// One partition for all groups, where a commit waits for its replicas as long as it takes.
 const COORDINATOR: [&str; 2] = ["offsets.topic.num.partitions=1", "offsets.commit.timeout.ms=60000"];
@@ -627,8 +633,7 @@ async fn fetch_in_rack(nodes: &Nodes, number: i32, rack: &str) -> (usize, i32) {
 /// KIP-392: the leader sends a consumer to the replica in its rack, and that one serves it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_reads_from_the_replica_in_its_rack() {
-    let racks = ["broker.rack=r", "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"];
-    let nodes = Nodes::start(3, &[&PATIENT[..], &racks].concat()).await;
+    let nodes = Nodes::start(3, &[&PATIENT[..], &RACKS].concat()).await;
     create(&nodes, TOPIC, &[]).await;
     let leading = leader(&nodes, TOPIC).unwrap();
     assert_eq!(produce(&nodes, leading, TOPIC, -1, 30_000, &["a".into()]).await.0, ErrorCode::None);
@@ -640,6 +645,29 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     for rack in [format!("r{leading}"), "another".to_owned(), String::new()] {
         assert_eq!(fetch_in_rack(&nodes, leading, &rack).await, (there, -1), "in rack {rack}");
     }
+    nodes.stop_all().await;
+}
+
+/// A damaged copy tells who was asked.
+#[tokio::test(flavor = "multi_thread")]
+async fn consume_reads_in_its_rack_and_from_the_leader_where_that_fails() {
+    let nodes = Nodes::start(3, &[&PATIENT[..], &RACKS].concat()).await;
+    create(&nodes, TOPIC, &[]).await;
+    isr_is(&nodes, TOPIC, &[1, 2, 3]).await;
+    let leading = leader(&nodes, TOPIC).unwrap();
+    assert_eq!(produce(&nodes, leading, TOPIC, -1, 30_000, &["abc".into()]).await.0, ErrorCode::None);
+    all_alike(&nodes, TOPIC).await;
+    let segment = |number| File::options().write(true).open(nodes.data(number).join(format!("{TOPIC}-0/{:020}.log", 0))).unwrap();
+    let write = |number, value: &[u8]| segment(number).write_all_at(value, batch(&["abc".into()]).len() as u64 - 4).unwrap();
+    let near = nodes.running().into_iter().find(|number| *number != leading).unwrap();
+    let address = nodes.server(leading).address();
+    let consume = |rack| Place::new().words(&format!("consume {TOPIC} -e -b {address} -X client.rack=r{rack}"));
+    write(leading, b"xxx");
+    assert_eq!(consume(near).good().stdout, "abc\n");
+    consume(leading).bad(1, &["checksum"]);
+    write(leading, b"abc");
+    write(near, b"xxx");
+    assert_eq!(consume(near).good().stdout, "abc\n");
     nodes.stop_all().await;
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
 use std::os::fd::IntoRawFd as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klog::broker::{ClusterConfig, Server, ServerConfig};
@@ -125,12 +126,17 @@ impl Nodes {
         ServerConfig {
             node_id: id(number),
             listen,
-            data: self.folder.path().join(format!("node-{number}")),
+            data: self.data(number),
             settings,
             http: self.http.clone(),
             cluster: Some(ClusterConfig { internal_listen, voters: self.voters.clone(), secret: Secret::new("s").unwrap() }),
             ..ServerConfig::default()
         }
+    }
+
+    /// A node's data folder.
+    pub fn data(&self, number: i32) -> PathBuf {
+        self.folder.path().join(format!("node-{number}"))
     }
 
     /// The numbers of those that run.

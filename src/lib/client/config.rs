@@ -11,7 +11,7 @@ pub struct ClientConfig {
     pub bootstrap_servers: Vec<String>,
     /// `client.id`: the name that brokers log.
     pub client_id: String,
-    /// `client.rack`, for the coordinator of a group. Records are read from leaders wherever they are.
+    /// `client.rack`: leaders may name a replica in the same rack to read from (KIP-392), and the coordinator of a group is told.
     pub rack: String,
     /// `request.timeout.ms`: how long a request may wait without a sign of life from its broker.
     pub request_timeout: Duration,
@@ -129,6 +129,8 @@ pub struct ProducerConfig {
     pub retries: u32,
     /// `partitioner`: for records without a partition.
     pub partitioner: Partitioner,
+    /// `partitioner.adaptive.partitioning.enable`: records that stick to a partition for a batch go less to those whose batches wait (KIP-794).
+    pub adaptive: bool,
     /// `transaction.timeout.ms`: how long a transaction may be open before the coordinator aborts it.
     pub transaction_timeout: Duration,
 }
@@ -315,6 +317,7 @@ impl Default for ProducerConfig {
             delivery_timeout: Duration::from_secs(120),
             retries: u32::MAX,
             partitioner: Partitioner::Murmur2,
+            adaptive: true,
             transaction_timeout: Duration::from_secs(60),
         }
     }

@@ -208,6 +208,7 @@ pub const PROPERTIES: &[Property] = &[
         expects: "murmur2, consistent, consistent_random, fnv1a, random or sticky",
         apply: |c, v| put(&mut c.producer.partitioner, Partitioner::parse(v)),
     },
+    Property { key: "partitioner.adaptive.partitioning.enable", expects: SWITCH, apply: |c, v| put(&mut c.producer.adaptive, switch(v)) },
     Property {
         key: "queued.max.messages.kbytes",
         expects: "KiB, 1 to 2147483647",

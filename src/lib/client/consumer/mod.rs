@@ -6,6 +6,7 @@ mod epochs;
 mod fetched;
 mod group;
 mod member;
+mod near;
 mod pace;
 mod reader;
 mod reading;

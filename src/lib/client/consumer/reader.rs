@@ -1,4 +1,4 @@
-//! The background task of a consumer: finds positions out and reads ahead from every leader.
+//! The background task of a consumer: finds positions out and reads ahead from every leader, or the follower that it names.
 //! Owns when a fetch leaves and what its answer means; must never know groups.
 //!
 //! One fetch per broker is in flight at any time, while what the last one brought is handed out. A new one leaves as long as less than
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::epochs::Epochs;
 use super::fetched::{AbortedRange, Marks};
+use super::near::Near;
 use super::pace::{Pace, ROUND_MIN};
 use super::reading::{Board, Reading};
 use super::session::{Ask, Asked, Session};
@@ -41,6 +42,7 @@ pub(super) struct Reader {
     client: Client,
     board: Arc<Board>,
     links: BTreeMap<BrokerId, Link>,
+    near: Near,
     tasks: JoinSet<Done>,
     refresh_wanted: bool,
     refreshing: bool,
@@ -65,6 +67,8 @@ struct Wanted {
     ask: Ask,
     /// Whether it is the first since a pause.
     was_unheard: bool,
+    /// Whether a follower was asked.
+    is_near: bool,
 }
 
 /// Whether fetches are sent now, and how.
@@ -89,21 +93,30 @@ enum Done {
 
 impl Reader {
     pub(super) fn new(client: Client, board: Arc<Board>) -> Reader {
-        Reader { client, board, links: BTreeMap::new(), tasks: JoinSet::new(), refresh_wanted: false, refreshing: false }
+        Reader {
+            client,
+            board,
+            links: BTreeMap::new(),
+            near: Near::default(),
+            tasks: JoinSet::new(),
+            refresh_wanted: false,
+            refreshing: false,
+        }
     }
 
     /// Runs until its task is aborted.
     pub(super) async fn run(mut self) {
         let board = Arc::clone(&self.board);
-        let mut refresh_at = Instant::now() + self.client.config().metadata_age_max;
+        let mut refreshed = Instant::now();
         loop {
             let now = Instant::now();
-            if refresh_at <= now {
-                self.refresh_wanted = true;
-                refresh_at = now + self.client.config().metadata_age_max;
+            let age_max = self.near.metadata_age_max(self.client.config().metadata_age_max);
+            if refreshed + age_max <= now {
+                (self.refresh_wanted, refreshed) = (true, now);
+                self.near.expire(now);
             }
             self.seek(now);
-            let wake_at = self.fetch(now).min(refresh_at);
+            let wake_at = self.fetch(now).min(refreshed + age_max);
             self.refresh();
             tokio::select! {
                 () = board.changed.notified() => (),
@@ -136,7 +149,7 @@ impl Reader {
         }
     }
 
-    /// Sends a fetch to every leader that has none in flight. Gives when to look again.
+    /// Sends a fetch to every broker that has none in flight. Gives when to look again.
     fn fetch(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + Duration::from_secs(1);
         let (wanted, Haste { full, waits }) = self.wanted(now, &mut wake_at);
@@ -154,6 +167,7 @@ impl Reader {
             let asked = link.session.ask(partitions.iter().map(|(tp, wanted)| (tp, &wanted.ask)));
             let cap = if asked.by_id { i16::MAX } else { 12 };
             let mut request = request(&self.board.config, asked);
+            request.rack_id = self.near.rack(&self.client.config().rack, now).to_owned();
             if !waits {
                 request.max_wait_ms = 0;
             }
@@ -171,10 +185,10 @@ impl Reader {
         wake_at
     }
 
-    /// What can be read now, in order, by leader that has no fetch in flight.
+    /// What can be read now, in order, by broker that has no fetch in flight.
     fn wanted(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>>, Haste) {
         let cluster = self.client.cluster();
-        let mut by_leader: BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
+        let mut by_broker: BTreeMap<BrokerId, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
         let (mut lost, mut reborn) = (Vec::new(), BTreeSet::new());
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
@@ -231,9 +245,13 @@ impl Reader {
                 reading.failed_now(ClientError::NoLeader { tp: tp.clone() });
                 self.refresh_wanted = true;
             }
-            let Some(leader) = leader.filter(|leader| !self.links.get(leader).is_some_and(|link| link.busy)) else { continue };
+            let follower = self.near.follower(tp, partition, |follower| cluster.brokers.contains_key(&follower), now);
+            let Some(broker) = leader.map(|leader| follower.unwrap_or(leader)) else { continue };
+            if self.links.get(&broker).is_some_and(|link| link.busy) {
+                continue;
+            }
             // Brokers pass the limit for one partition of a fetch alone, so each larger batch would take a fetch of its own.
-            let batch_bytes = self.links.get(&leader).map_or(0, |link| link.batch_bytes).next_power_of_two();
+            let batch_bytes = self.links.get(&broker).map_or(0, |link| link.batch_bytes).next_power_of_two();
             let share = share_bytes.and_then(|share_bytes| i32::try_from(share_bytes.max(batch_bytes)).ok());
             let ask = Ask {
                 topic_id: id.unwrap_or(Uuid::ZERO),
@@ -242,7 +260,8 @@ impl Reader {
                 last_epoch: reading.last_epoch,
                 bytes_max: self.board.config.partition_bytes_max.min(share.unwrap_or(i32::MAX)),
             };
-            by_leader.entry(leader).or_default().push((tp.clone(), Wanted { token: reading.token, ask, was_unheard: reading.is_unheard }));
+            let wanted = Wanted { token: reading.token, ask, was_unheard: reading.is_unheard, is_near: follower.is_some() };
+            by_broker.entry(broker).or_default().push((tp.clone(), wanted));
         }
         // A position in the topic before says nothing of this one, whose records are all new.
         if !reborn.is_empty() {
@@ -256,7 +275,7 @@ impl Reader {
         for (tp, token, error) in lost {
             self.board.unreadable(&tp, token, error);
         }
-        (by_leader, Haste { full, waits })
+        (by_broker, Haste { full, waits })
     }
 
     fn refresh(&mut self) {
@@ -346,7 +365,7 @@ impl Reader {
         wanted: impl IntoIterator<Item = (TopicPartition, Wanted)>,
         answer: Result<FetchResponse, ClientError>,
     ) {
-        let wanted = Vec::from_iter(wanted);
+        let mut wanted = Vec::from_iter(wanted);
         let config = self.client.config();
         let (first, max) = (config.retry_backoff, config.retry_backoff_max);
         let link = self.links.entry(broker).or_default();
@@ -373,6 +392,9 @@ impl Reader {
                 link.not_before = (!is_harmless).then(|| Instant::now() + backoff(first, max, link.failures));
                 link.failures = link.failures.saturating_add(1);
                 self.refresh_wanted |= !is_harmless;
+                for (tp, _) in wanted.extract_if(.., |(_, asked)| asked.is_near && !is_harmless) {
+                    self.near.give_up(&tp, Instant::now());
+                }
                 // Who is not let in now is not let in later.
                 if matches!(error, ClientError::Login { .. }) {
                     wanted.iter().for_each(|(tp, asked)| self.board.unreadable(tp, asked.token, error.again()));
@@ -423,6 +445,10 @@ impl Reader {
     /// Gives whether records came.
     fn on_partition(&mut self, tp: TopicPartition, asked: Wanted, answer: ResponsePartition, endpoints: &[(i32, String)]) -> bool {
         let code = ErrorCode::from(answer.error_code);
+        if asked.is_near && (code != ErrorCode::None || 0 <= answer.diverging_epoch.epoch) {
+            self.near.give_up(&tp, Instant::now());
+            return false;
+        }
         let refusal = || ClientError::broker(tp.to_string(), code, None);
         let readable = match code {
             ErrorCode::None => Ok(()),
@@ -434,7 +460,9 @@ impl Reader {
         let is_there =
             |reading: &Reading| reading.token == asked.token && reading.sought.is_none() && reading.ahead == Some(asked.ask.offset);
         let Some(reading) = state.partitions.get_mut(&tp) else { return false };
-        reading.end = marks_of(&answer).end(self.board.config.isolation).or(reading.end);
+        let end = marks_of(&answer).end(self.board.config.isolation);
+        // A follower hears of it later than we may have.
+        reading.end = if asked.is_near { end.max(reading.end) } else { end.or(reading.end) };
         if !is_there(reading) {
             return false;
         }
@@ -442,7 +470,10 @@ impl Reader {
         drop(state);
         match code {
             ErrorCode::None if 0 <= answer.diverging_epoch.epoch => self.on_diverged(&tp, asked, answer.diverging_epoch.end_offset),
-            ErrorCode::None => return self.on_records(&tp, asked, answer),
+            ErrorCode::None => {
+                BrokerId::new(answer.preferred_read_replica).inspect(|follower| self.near.name(tp.clone(), *follower, Instant::now()));
+                return self.on_records(&tp, asked, answer);
+            }
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.
             ErrorCode::OffsetOutOfRange if asked.ask.last_epoch.is_some() => {
                 // Or this leader is a former one and does not know it: other brokers have their say first.
@@ -473,7 +504,7 @@ impl Reader {
     }
 
     /// Gives whether there were any behind the position.
-    fn on_records(&self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) -> bool {
+    fn on_records(&mut self, tp: &TopicPartition, asked: Wanted, answer: ResponsePartition) -> bool {
         let mut records = answer.records.bytes().cloned().unwrap_or_default();
         let (mut next, mut epoch) = (asked.ask.offset, asked.ask.last_epoch);
         let (mut sound_len, mut sound_end, mut damage) = (0, Offset::ZERO, None);
@@ -498,7 +529,9 @@ impl Reader {
             }
         }
         if let Some(reason) = damage {
-            if next == asked.ask.offset {
+            if asked.is_near {
+                self.near.give_up(tp, Instant::now());
+            } else if next == asked.ask.offset {
                 let error = ClientError::CorruptRecords { tp: tp.clone(), offset: next.get(), reason };
                 self.board.unreadable(tp, asked.token, error);
             }
@@ -592,7 +625,6 @@ fn marks_of(answer: &ResponsePartition) -> Marks {
     }
 }
 
-/// Without `rack_id`: a leader that knows it may name a follower near by and give no records (KIP-392), and we read from leaders alone.
 fn request(config: &ConsumerConfig, asked: Asked) -> FetchRequest {
     FetchRequest {
         max_wait_ms: i32::try_from(config.fetch_wait_max.as_millis()).unwrap_or(i32::MAX),

@@ -469,6 +469,11 @@ impl PartitionQueue {
         taken
     }
 
+    /// How many batches are full and have not left.
+    pub(super) fn backlog(&self) -> usize {
+        lock(&self.state).full.len()
+    }
+
     /// When the oldest batch was opened.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let state = lock(&self.state);

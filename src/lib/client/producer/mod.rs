@@ -351,7 +351,10 @@ impl TopicWriter {
             Some(partition) => partition.get() as usize,
             None => {
                 let bytes_len = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-                self.chooser.choose(record.key, bytes_len, self.queues.len(), &self.led)
+                let is_adaptive = self.accumulator.config.adaptive;
+                let backlog =
+                    |number| self.queues.get(number).filter(|_| is_adaptive).map_or(0, |queue: &Arc<PartitionQueue>| queue.backlog());
+                self.chooser.choose(record.key, bytes_len, self.queues.len(), &self.led, backlog)
             }
         };
         let Some(queue) = self.queues.get(number) else {

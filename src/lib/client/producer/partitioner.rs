@@ -10,6 +10,8 @@ const STEP_BYTES: usize = 16 << 10;
 const SLOW: Duration = Duration::from_millis(100);
 /// What a record takes in a batch beside its key and value, at least.
 const RECORD_BYTES_MIN: usize = 7;
+/// So many partitions are drawn at most in search of one for which nothing waits.
+const DRAWS_MAX: usize = 8;
 
 /// The choices of one writer: deterministic but for its seed and its speed.
 #[derive(Clone, Debug)]
@@ -30,11 +32,12 @@ impl Chooser {
         Chooser { partitioner, random: seed | 1, stuck_to: usize::MAX, stuck_bytes: 0, stepped_at: Instant::now(), batch_bytes }
     }
 
-    /// The partition, below `count`, of a record of about `bytes_len`: one of `led` where the key does not say which.
+    /// The partition, below `count`, of a record of about `bytes_len`: one of `led` where the key does not say which. Who moves
+    /// on from a partition prefers one with a short `backlog`, so that a slow leader gets less and holds nobody up (KIP-794).
     ///
     /// # Panics
     /// Where there is none: a topic has a partition.
-    pub fn choose(&mut self, key: Option<&[u8]>, bytes_len: usize, count: usize, led: &[usize]) -> usize {
+    pub fn choose(&mut self, key: Option<&[u8]>, bytes_len: usize, count: usize, led: &[usize], backlog: impl Fn(usize) -> usize) -> usize {
         assert!(0 < count, "a topic has a partition");
         assert!(!led.is_empty(), "without any leader all are as good");
         match (self.partitioner, key) {
@@ -44,25 +47,35 @@ impl Chooser {
             (Partitioner::Fnv1a, Some(key)) => fnv1a_partition(key, count),
             (Partitioner::Random, _) => led[self.draw(led.len())],
             (Partitioner::Murmur2 | Partitioner::ConsistentRandom | Partitioner::Fnv1a | Partitioner::Sticky, _) => {
-                led[self.stick(bytes_len + RECORD_BYTES_MIN, led.len())]
+                led[self.stick(bytes_len + RECORD_BYTES_MIN, led.len(), |nth| backlog(led[nth]))]
             }
         }
     }
 
-    fn stick(&mut self, bytes_len: usize, count: usize) -> usize {
+    fn stick(&mut self, bytes_len: usize, count: usize, backlog: impl Fn(usize) -> usize) -> usize {
         self.stuck_bytes += bytes_len;
         // The clock is read once a step.
         let is_slow = self.stuck_bytes % STEP_BYTES < bytes_len && SLOW < std::mem::replace(&mut self.stepped_at, Instant::now()).elapsed();
         if count <= self.stuck_to || self.batch_bytes < self.stuck_bytes || is_slow {
-            let last = self.stuck_to;
-            self.stuck_to = self.draw(count);
-            // Another one than before, so that load spreads even by chance.
-            if self.stuck_to == last {
-                self.stuck_to = (last + 1) % count;
-            }
+            self.stuck_to = self.move_on(count, backlog);
             (self.stuck_bytes, self.stepped_at) = (bytes_len, Instant::now());
         }
         self.stuck_to
+    }
+
+    #[cold]
+    fn move_on(&mut self, count: usize, backlog: impl Fn(usize) -> usize) -> usize {
+        let last = self.stuck_to;
+        let mut best = (usize::MAX, 0);
+        for _ in 0..DRAWS_MAX {
+            // Another one than before, so that load spreads even by chance.
+            let drawn = if last < count { (last + 1 + self.draw(count - 1)) % count } else { self.draw(count) };
+            best = std::cmp::min_by_key(best, (backlog(drawn), drawn), |(backlog, _)| *backlog);
+            if best.0 == 0 {
+                return drawn;
+            }
+        }
+        if last < count && backlog(last) < best.0 { last } else { best.1 }
     }
 
     fn draw(&mut self, count: usize) -> usize {
@@ -144,17 +157,20 @@ mod tests {
     fn keys_go_where_librdkafka_puts_them() {
         for (name, expected) in [("fnv1a_random", [49, 0, 90, 52, 19]), ("consistent_random", [80, 41, 59, 30, 17])] {
             let mut chooser = Chooser::new(Partitioner::parse(name).expect("is known"), 1, 0);
-            assert_eq!(["a", "foobar", "key-1", "kafka", "xxxxxxx"].map(|key| chooser.choose(Some(key.as_bytes()), 1, 97, &[5])), expected);
-            assert_eq!(chooser.choose(None, 1, 97, &[5]), 5);
+            assert_eq!(
+                ["a", "foobar", "key-1", "kafka", "xxxxxxx"].map(|key| chooser.choose(Some(key.as_bytes()), 1, 97, &[5], |_| 0)),
+                expected
+            );
+            assert_eq!(chooser.choose(None, 1, 97, &[5], |_| 0), 5);
         }
     }
 
     #[test]
     fn records_that_come_slowly_move_on_before_they_would_fill_a_batch() {
         let mut chooser = Chooser::new(Partitioner::Murmur2, 42, 1 << 20);
-        let first = chooser.choose(None, 0, 2, &[0, 1]);
+        let first = chooser.choose(None, 0, 2, &[0, 1], |_| 0);
         chooser.stepped_at -= 2 * SLOW;
-        let stay_count = (0..STEP_BYTES).take_while(|_| chooser.choose(None, 0, 2, &[0, 1]) == first).count();
+        let stay_count = (0..STEP_BYTES).take_while(|_| chooser.choose(None, 0, 2, &[0, 1], |_| 0) == first).count();
         assert_eq!(stay_count + 1, STEP_BYTES / RECORD_BYTES_MIN);
     }
 
@@ -162,11 +178,26 @@ mod tests {
     fn sticking_lasts_a_batch_and_then_moves() {
         let mut chooser = Chooser::new(Partitioner::Sticky, 42, 100);
         let all = [0, 1, 2, 3, 4, 5];
-        let first = chooser.choose(Some(b"k"), 40, 6, &all);
-        assert_eq!(chooser.choose(None, 40, 6, &all), first);
-        assert_ne!(chooser.choose(None, 40, 6, &all), first);
-        let fewer = chooser.choose(None, 1, 1, &[0]);
+        let first = chooser.choose(Some(b"k"), 40, 6, &all, |_| 0);
+        assert_eq!(chooser.choose(None, 40, 6, &all, |_| 0), first);
+        assert_ne!(chooser.choose(None, 40, 6, &all, |_| 0), first);
+        let fewer = chooser.choose(None, 1, 1, &[0], |_| 0);
         assert_eq!(fewer, 0);
+    }
+
+    #[test]
+    fn a_partition_for_which_batches_wait_is_passed_over() {
+        let shares = |backlogs: &[usize]| {
+            let (mut chooser, mut hits) = (Chooser::new(Partitioner::Sticky, 42, 0), vec![0; backlogs.len()]);
+            let all = Vec::from_iter(0..backlogs.len());
+            (0..6000).for_each(|_| hits[chooser.choose(None, 1, all.len(), &all, |number| backlogs[number])] += 1);
+            hits.into_iter().map(|hits| (hits + 300) / 600).collect::<Vec<_>>()
+        };
+        assert_eq!(shares(&[0, 0, 0, 0, 0]), [2; 5]);
+        assert_eq!(shares(&[3, 3, 3, 3, 3]), [2; 5]);
+        assert_eq!(shares(&[0, 1, 0]), [5, 0, 5]);
+        assert_eq!(shares(&[9, 2]), [0, 10]);
+        assert_eq!(shares(&[9]), [10]);
     }
 
     #[test]
@@ -174,7 +205,7 @@ mod tests {
         let mut chooser = Chooser::new(Partitioner::Random, 7, 0);
         let mut hits = [0; 6];
         for _ in 0..6000 {
-            hits[chooser.choose(Some(b"same"), 1, 6, &[0, 1, 2, 3, 4, 5])] += 1;
+            hits[chooser.choose(Some(b"same"), 1, 6, &[0, 1, 2, 3, 4, 5], |_| 0)] += 1;
         }
         assert!(hits.iter().all(|hits| (800..1200).contains(hits)), "{hits:?}");
     }

@@ -27,9 +27,9 @@ fn cluster(topic_id: u8, leaders: &[Option<i32>]) -> Cluster {
 }
 
 /// A producer that knows this cluster and has not met it, and a writer that goes to another partition with each record without a key.
-async fn writer(known: Cluster) -> (Producer, TopicWriter) {
+async fn writer(known: Cluster, adaptive: bool) -> (Producer, TopicWriter) {
     let mut config = ClientConfig::new("127.0.0.1:1");
-    config.producer.batch_bytes = 1;
+    (config.producer.batch_bytes, config.producer.adaptive) = (1, adaptive);
     let client = Client::new(config);
     client.update(|cluster| *cluster = known);
     let producer = Producer::new(&client, |_| ());
@@ -48,9 +48,17 @@ fn places(writer: &mut TopicWriter, key: impl Fn(u8) -> Option<u8>) -> Vec<i32> 
 }
 
 #[tokio::test]
+async fn records_without_a_key_do_not_queue_behind_many_others() {
+    let (_producer, mut writer) = writer(cluster(1, &[Some(1); 3]), true).await;
+    let first = NewRecord { partition: PartitionIndex::new(0), ..NewRecord::default() };
+    assert!((0..100).all(|_| writer.push(&first, 0).is_ok()));
+    assert_eq!(places(&mut writer, |_| None), [1, 2]);
+}
+
+#[tokio::test]
 async fn records_without_a_key_go_where_somebody_leads() {
     // The leader of the last one is not there.
-    let (producer, mut writer) = writer(cluster(1, &[Some(1), None, Some(1), Some(2)])).await;
+    let (producer, mut writer) = writer(cluster(1, &[Some(1), None, Some(1), Some(2)]), false).await;
     assert_eq!(places(&mut writer, |_| None), [0, 2]);
     assert_eq!(places(&mut writer, Some), [0, 1, 2, 3]);
     assert!(producer.accumulator.leaderless.load(Ordering::Acquire), "leaders are asked for soon");
@@ -63,7 +71,7 @@ async fn records_without_a_key_go_where_somebody_leads() {
 
 #[tokio::test]
 async fn a_topic_that_is_made_again_with_fewer_partitions_gets_records_in_those_alone() {
-    let (producer, mut writer) = writer(cluster(1, &[Some(1); 4])).await;
+    let (producer, mut writer) = writer(cluster(1, &[Some(1); 4]), false).await;
     producer.accumulator.learn(&cluster(1, &[Some(1); 2]));
     assert_eq!(places(&mut writer, Some), [0, 1, 2, 3], "a broker that has not heard of all takes none away");
     producer.accumulator.learn(&cluster(2, &[Some(1); 2]));
@@ -133,7 +141,7 @@ async fn nobody_waits_for_a_sender_that_is_gone() {
 
 #[tokio::test]
 async fn a_flush_that_is_given_up_leaves_records_lingering_as_before() {
-    let (producer, mut writer) = writer(cluster(1, &[None])).await;
+    let (producer, mut writer) = writer(cluster(1, &[None]), false).await;
     writer.push(&NewRecord::default(), 0).expect("is taken");
     assert!(tokio::time::timeout(Duration::ZERO, producer.flush()).await.is_err());
     assert_eq!(producer.accumulator.flushing.load(Ordering::Acquire), 0);

@@ -16,7 +16,7 @@ fn asked() -> (Reader, BrokerId, BTreeMap<TopicPartition, Wanted>) {
     reader.board.state().add(&tp, Position::At(Offset::ZERO));
     let token = reader.board.state().partitions[&tp].token;
     let ask = Ask { topic_id: Uuid::ZERO, offset: Offset::ZERO, leader_epoch: None, last_epoch: None, bytes_max: 1 };
-    (reader, BrokerId::new(1).expect("positive"), BTreeMap::from([(tp, Wanted { token, ask, was_unheard: false })]))
+    (reader, BrokerId::new(1).expect("positive"), BTreeMap::from([(tp, Wanted { token, ask, was_unheard: false, is_near: false })]))
 }
 
 #[test]
@@ -264,4 +264,20 @@ fn no_more_is_asked_for_than_an_answer_may_have() {
     let config = ConsumerConfig { fetch_bytes_max: i32::MAX, ..ConsumerConfig::default() };
     let asked = request(&config, Session::default().ask(std::iter::empty())).max_bytes;
     assert!(usize::try_from(asked).is_ok_and(|asked| asked < limits::ANSWER_BYTES_MAX));
+}
+
+/// Only the leader knows whether a position is gone or cut off, and it may let in whom a follower does not.
+#[test]
+fn what_a_follower_refuses_is_asked_of_the_leader() {
+    let mut diverged = answer(Vec::new());
+    diverged.responses[0].partitions[0].diverging_epoch.epoch = 0;
+    let login = ClientError::Login { address: "h:1".to_owned(), user: "u".to_owned(), reason: "no".to_owned() };
+    for said in [Ok(refused(ErrorCode::OffsetOutOfRange)), Ok(refused(ErrorCode::CorruptMessage)), Ok(diverged), Err(login)] {
+        let (mut reader, broker, mut wanted) = asked();
+        wanted.values_mut().for_each(|wanted| wanted.is_near = true);
+        reader.on_fetched(broker, wanted, said);
+        assert!(reader.board.take().is_none());
+        assert!(reader.board.state().partitions.values().all(|reading| reading.sought.is_none() && reading.unread.is_none()));
+        assert_eq!(reader.near.rack("r", Instant::now()), "");
+    }
 }
