@@ -1,6 +1,7 @@
 //! `klog log`: folders that klog and Apache Kafka wrote, whole and damaged, without a broker.
 
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Output;
 
@@ -222,4 +223,31 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
     // Bytes that only look like that are damage.
     fs::write(&segment, damaged).unwrap();
     shown(&["repair", "-y", partition.to_str().unwrap()]);
+}
+
+/// A partition that was moved to another disk is still its node's.
+#[test]
+fn a_partition_behind_a_link_is_not_mended_while_its_node_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, moved) = (folder.path().join("data"), folder.path().join("t-0"));
+    let mut node = Node::open(&data, &[]);
+    ok(&node, &["produce", "t"], b"a\n");
+    node.stop();
+    fs::rename(data.join("t-0"), &moved).unwrap();
+    symlink(moved, data.join("t-0")).unwrap();
+    let _node = Node::open(&data, &[]);
+    for named in ["t-0", "t-0/", "t-0/00000000000000000000.log"] {
+        let output = log(&["repair", data.join(named).to_str().unwrap(), "-y"]);
+        assert!(String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{named}: {output:?}");
+    }
+}
+
+#[test]
+fn logs_of_another_kind_are_not_mended() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("web-1/20261231.log");
+    fs::create_dir(folder.path().join("web-1")).unwrap();
+    fs::write(&file, "GET /").unwrap();
+    log(&["repair", folder.path().to_str().unwrap(), "-y"]);
+    assert_eq!(fs::read_to_string(file).unwrap(), "GET /");
 }

@@ -93,3 +93,22 @@ fn no_cluster_lives_in_a_folder_that_anybody_could_have_put_there() {
     place.cluster("rm -y").bad(1, &["belongs to another user"]);
     assert!(place.path("ours/node-1").exists() && !place.clusters().join("dev/lock").exists());
 }
+
+/// As by `sudo`: the user's node, and the user's next command, have to open it.
+#[test]
+fn what_root_writes_in_the_folder_of_a_user_is_that_users() {
+    let place = Place::new();
+    let (partition, config) = (place.path("data/t-0"), place.path("config/klog"));
+    for folder in [&partition, &config] {
+        fs::create_dir_all(folder).unwrap();
+        if chown(folder, Some(NOBODY), None).is_err() {
+            return println!("left out: only root gives a folder away");
+        }
+    }
+    let segment = partition.join("00000000000000000000.log");
+    fs::write(&segment, "torn").unwrap();
+    place.words(&format!("log repair -y {}", partition.display())).good();
+    let set = place.command(&["profile", "set", "p", "-b", "h:1"]).env("XDG_CONFIG_HOME", place.path("config")).output().unwrap();
+    assert!(set.status.success(), "{set:?}");
+    assert_eq!([segment, config.join("config.yaml")].map(|file| fs::metadata(file).unwrap().uid()), [NOBODY; 2]);
+}

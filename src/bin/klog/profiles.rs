@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -124,6 +124,8 @@ impl Profiles {
         let _ = std::fs::remove_file(&fresh);
         // There may be passwords in it, and what was there may be somebody else's.
         let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
+        // After `sudo` it is still for the user whose folder this is. Nobody but root can give a file away.
+        let _ = folder.metadata().and_then(|owner| fchown(&file, Some(owner.uid()), None));
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
         file.sync_all()?;
         std::fs::rename(&fresh, path)?;

@@ -14,7 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use crate::log::{DataFolder, FolderError};
-use crate::log::{SWAP_ENDING, SWAP_LEFT};
+use crate::log::{OFFSET_DIGITS, SWAP_ENDING, SWAP_LEFT};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
 pub use repair::{Repair, Repaired, repair};
 pub use scan::{FoundBatch, Piece, scan};
@@ -83,9 +83,17 @@ impl Partition {
 pub fn data_folder(path: &Path, partitions: &[Partition]) -> PathBuf {
     match partitions.first() {
         Some(one) if one.folder != path && !path.is_file() => path.to_owned(),
-        Some(one) => one.folder.canonicalize().ok().and_then(|folder| folder.parent().map(Path::to_owned)).unwrap_or_default(),
+        Some(one) => place_of(&one.folder).ok().and_then(|folder| folder.parent().map(Path::to_owned)).unwrap_or_default(),
         None => path.to_owned(),
     }
+}
+
+/// The whole path of a partition's folder. A link has the partition's name and lies in its node's folder, whatever it leads to; `.` has no name
+/// of its own.
+fn place_of(folder: &Path) -> io::Result<PathBuf> {
+    // Without a slash at its end, which would follow the link.
+    let folder = folder.components().as_path();
+    if folder.is_symlink() { std::path::absolute(folder) } else { folder.canonicalize() }
 }
 
 fn nameless(folder: &Path) -> Partition {
@@ -101,8 +109,7 @@ fn in_service(name: &str) -> &str {
 
 /// A folder named `TOPIC-N`, now or before it was set aside, or nothing.
 fn partition(folder: &Path) -> io::Result<Option<Partition>> {
-    // A link has the partition's name, whatever it leads to; `.` has none of its own.
-    let real = if folder.is_symlink() { folder.to_owned() } else { folder.canonicalize()? };
+    let real = place_of(folder)?;
     let Some(name) = real.file_name().and_then(|name| name.to_str()) else { return Ok(None) };
     // Not `TopicPartition::parse`: a copy may have a name that no topic can have.
     let Some((topic, number)) = in_service(name).rsplit_once('-') else { return Ok(None) };
@@ -110,7 +117,9 @@ fn partition(folder: &Path) -> io::Result<Option<Partition>> {
     let mut segments = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        segments.extend(base_of(&path).map(|base| Segment { base, path }));
+        // `20261231.log` is somebody's diary.
+        let is_named_in_full = path.file_stem().is_some_and(|stem| stem.len() == OFFSET_DIGITS);
+        segments.extend(base_of(&path).filter(|_| is_named_in_full).map(|base| Segment { base, path }));
     }
     segments.sort_by_key(|segment| segment.base);
     Ok(Some(Partition { name: name.to_owned(), topic: topic.to_owned(), number, folder: folder.to_owned(), segments }))

@@ -10,7 +10,7 @@ use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::{Problem, verify};
 use crate::log::{EPOCH_FILE, allow_gaps};
-use crate::os::{replace_file, sync_folder};
+use crate::os::{give_to_owner, replace_file, sync_folder};
 
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +101,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         done.push(Repair { file: path, what: "is removed: it is made again from the log".to_owned() });
     }
     if !dry && !done.is_empty() {
+        give_to_owner(&partition.folder)?;
         sync_folder(&partition.folder)?;
     }
     Ok(Repaired { done, left })

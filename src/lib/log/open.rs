@@ -41,6 +41,9 @@ use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, Reco
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
 
+/// So many digits has the offset that a segment's files are named after.
+pub const OFFSET_DIGITS: usize = 20;
+
 /// No log gets so far, and behind it there is room to count on.
 const OFFSET_MAX: i64 = 1 << 62;
 
@@ -631,11 +634,13 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
         if suffix == SWAP_ENDING {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
-        if [".deleted", ".tmp", ".cleaned"].iter().any(|odd| name.to_str().is_some_and(|name| name.ends_with(odd))) {
+        let base = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == OFFSET_DIGITS);
+        let replaced = [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.to_str()?.strip_suffix(odd));
+        if replaced.is_some_and(|replaced| base.is_some() || [METADATA_FILE, EPOCH_FILE].contains(&replaced)) {
             listing.odd.push(entry.path());
             continue;
         }
-        let Some(base) = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == 20) else { continue };
+        let Some(base) = base else { continue };
         // Of the file, also where this is a link to it.
         let len = || std::fs::metadata(entry.path()).map(|metadata| metadata.len()).map_err(io_at(entry.path()));
         let mut lens = |set: fn(&mut FileLens, u64)| len().map(|len| set(listing.segments.entry(base).or_default(), len));
@@ -659,7 +664,8 @@ pub(super) fn files_of(kind: Kind, folder: &Path) -> Result<Vec<Offset>, LogErro
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let name = entry.map_err(io_at(folder))?.file_name();
-        let stem = name.to_str().and_then(|name| name.strip_suffix(kind.suffix())?.strip_suffix('.')).filter(|stem| stem.len() == 20);
+        let stem =
+            name.to_str().and_then(|name| name.strip_suffix(kind.suffix())?.strip_suffix('.')).filter(|stem| stem.len() == OFFSET_DIGITS);
         found.extend(stem.and_then(|stem| stem.parse().ok()).and_then(Offset::new));
     }
     Ok(found)

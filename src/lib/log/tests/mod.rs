@@ -409,6 +409,17 @@ fn a_compaction_that_kafka_left_half_done_is_not_opened() {
     assert!(left.iter().all(|path| path.exists()));
 }
 
+#[test]
+fn a_start_clears_away_only_what_a_node_has_left() {
+    let folder = tempfile::tempdir().expect("a folder");
+    drop(open(folder.path(), &config(&[]), CLEAN));
+    let left =
+        ["notes.tmp", "00000000000000000007.snapshot.tmp", "partition.metadata.tmp"].map(|name| folder.path().join("t-0").join(name));
+    left.iter().for_each(|path| std::fs::write(path, b"text").expect("writes"));
+    drop(open(folder.path(), &config(&[]), POWER));
+    assert_eq!(left.map(|path| path.exists()), [true, false, false]);
+}
+
 /// A start reads on from the last entry of the offset index, and has only the time index for all that lies before.
 #[test]
 fn a_crash_hides_no_young_record_among_older_ones() {
