@@ -278,10 +278,15 @@ impl DataFolder {
         self.is_failing.load(Ordering::Relaxed)
     }
 
-    /// Brings all that was written to the disk, in one call for all logs. Recovery points above the last flushes may be noted afterwards.
+    /// Brings all that was written to the disk, in one call for all logs of a file system. Recovery points above the last flushes may be noted afterwards.
     /// After a failure the next start trusts nothing that this would have vouched for.
     pub fn sync(&self) -> Result<(), FolderError> {
-        sync_all(&self.path).inspect_err(|_| self.distrust()).map_err(io_at(&self.path))
+        // A partition's folder may be a link to another disk, or have one mounted on it.
+        let inner =
+            fs::read_dir(&self.path).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| partition_of(path).is_some());
+        let mut devices: BTreeMap<u64, PathBuf> = inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect();
+        devices.insert(self.identity.0, self.path.clone());
+        devices.values().try_for_each(|path| sync_all(path).inspect_err(|_| self.distrust()).map_err(io_at(path)))
     }
 
     /// Notes that all logs were closed, and sees that they are on the disk. The last thing that a run does.

@@ -35,7 +35,7 @@ impl Partitions {
             } else if is_given {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
                 self.notices.add(&Notice::Outdated { folder: found.folder });
-            } else if Unserved::of(&found, image, noted, &removed.ids).was_deleted() {
+            } else if Unserved::of(&found, image, noted, removed).was_deleted() {
                 self.remove_later([Removal::of_partition(&found.folder)?]);
             } else {
                 self.set_aside(&found.folder)?;
@@ -135,7 +135,8 @@ impl Partitions {
 /// The topics whose deletion was read on the way to an image. Snapshots tell of none.
 #[derive(Debug, Default)]
 pub struct Deletions {
-    ids: BTreeSet<TopicId>,
+    /// With the name that each had: a folder of another name is somebody's copy.
+    names: BTreeMap<TopicId, TopicName>,
     /// Of each name the first whose deletion the node's last run cannot have known of: no folder here is of a later one.
     missed: BTreeMap<TopicName, TopicId>,
 }
@@ -143,7 +144,7 @@ pub struct Deletions {
 impl Deletions {
     /// Adds one; `is_missed` where the node's own metadata log did not reach so far when it started.
     pub fn note(&mut self, name: &TopicName, id: TopicId, is_missed: bool) {
-        self.ids.insert(id);
+        self.names.insert(id, name.clone());
         if is_missed {
             self.missed.entry(name.clone()).or_insert(id);
         }
@@ -194,12 +195,11 @@ enum Now {
 }
 
 impl Unserved {
-    /// `removed` are topics that are known to be deleted.
-    fn of(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &BTreeSet<TopicId>) -> Unserved {
+    fn of(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &Deletions) -> Unserved {
         let named = image.topic(found.tp.topic.as_str());
         let same = named.filter(|topic| found.topic_id.is_none_or(|id| id == topic.id));
         let partition = match same.and_then(|topic| topic.partition(found.tp.partition)) {
-            _ if found.topic_id.is_some_and(|id| removed.contains(&id)) => Now::Deleted,
+            _ if found.topic_id.is_some_and(|id| removed.names.get(&id) == Some(&found.tp.topic)) => Now::Deleted,
             Some(partition) if 1 < partition.replicas.len() => Now::Moved,
             None if named.is_none() => Now::Nameless,
             Some(_) | None => Now::Odd,

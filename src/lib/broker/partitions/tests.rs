@@ -379,6 +379,18 @@ fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over(
     }
 }
 
+/// Its name reads as that of a partition, and it has the id of the topic that it was copied from.
+#[test]
+fn a_copy_under_another_name_outlives_its_topic() {
+    let (folder, mut image, partitions) = filled();
+    drop(partitions);
+    std::fs::rename(folder.path().join("t-0"), folder.path().join("t-0.bak-20261231")).expect("renames");
+    make_again(&mut image);
+    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+    with_wanted(&image, |wanted| partitions.open(wanted, &first_life_removed(false))).expect("opens");
+    assert!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")));
+}
+
 /// An only replica moves while its node runs. More likely this is the folder of the node that has the partition.
 #[test]
 fn the_folder_of_an_only_replica_that_is_elsewhere_is_not_deleted() {
