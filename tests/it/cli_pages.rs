@@ -183,6 +183,9 @@ fn what_is_made_is_one_object() {
     let links = json(&["links", &place("links")]);
     assert!(links["links"].as_array().unwrap().contains(&place("links/klog-produce").into()), "{links}");
     assert_eq!(json(&["links", &place("links")]), links, "those that are there are told, too");
+    std::fs::remove_file(place("links/klog-produce")).unwrap();
+    std::os::unix::fs::symlink(place("0.0.1/klog"), place("links/klog-produce")).unwrap();
+    assert_eq!(json(&["links", &place("links")]), links, "one to a version that is gone is made anew");
     let pages = json(&["man", &place("man")]);
     assert!(pages["pages"].as_array().unwrap().contains(&"klog-produce.1".into()), "{pages}");
     assert!(json(&["completions", "bash"])["script"].as_str().unwrap().contains("klog"));

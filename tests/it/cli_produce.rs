@@ -320,9 +320,10 @@ fn a_run_that_is_broken_off_keeps_what_failed_before_and_since() {
 /// As with `cat new failed | klog produce --failed failed`.
 #[test]
 fn what_failed_before_stays_where_a_pipe_may_have_come_too_late_for_it() {
-    for input in [&[][..], &["-l", "/dev/stdin"]] {
+    for (input, name) in [(&[][..], "failed"), (&["-l", "/dev/stdin"], "failed"), (&[], "link")] {
         let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());
-        let failed = folder.path().join("failed");
+        std::os::unix::fs::symlink("failed", folder.path().join("link")).unwrap();
+        let failed = folder.path().join(name);
         fs::write(&failed, "before\n").unwrap();
         let (child, mut stdin) = start(&node, &[&["-J", "--failed", failed.to_str().unwrap()], input].concat());
         stdin.write_all(b"no json\n").unwrap();

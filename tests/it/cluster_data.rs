@@ -2,7 +2,7 @@
 //! It knows the real binary, its state folder and its processes from outside only.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 
 use klog::client::{Client, ClientConfig};
 use klog::types::BrokerId;
@@ -171,4 +171,19 @@ fn a_cluster_that_runs_out_of_sight_is_not_said_to_be_down() {
     place.cluster("status").good();
     place.cluster("down").good();
     apart(&["cluster", "down"]).unwrap().good();
+}
+
+/// What they lead to may be another cluster's, and stays.
+#[test]
+fn links_to_other_disks_go_with_the_cluster() {
+    let place = Place::with_nodes(1);
+    place.produce("t", "a");
+    place.cluster("down").good();
+    for (link, to) in [("dev/node-1/t-0", "partition"), ("dev", "cluster")] {
+        fs::rename(place.clusters().join(link), place.path(to)).unwrap();
+        symlink(place.path(to), place.clusters().join(link)).unwrap();
+    }
+    place.cluster("rm -y").good();
+    assert!(is_empty(&place.clusters()) && is_empty(&place.path("cluster")));
+    assert!(place.path("partition/partition.metadata").exists());
 }

@@ -68,8 +68,8 @@ pub fn opens_logs(data: &Path, process: &Process) -> bool {
     fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())
 }
 
-/// Removes what a node has written, and its folder if that was all. What somebody else put beside the partitions stays. Of a folder that is
-/// a link only the link goes: it may lead to another cluster's.
+/// Removes what a node has written, and its folder if that was all. What somebody else put beside the partitions stays. Of a node's or a partition's
+/// folder that is a link only the link goes: it may lead to another cluster's.
 pub fn remove(data: &Path) -> Result<(), ClusterError> {
     let removed = if data.is_symlink() { fs::remove_file(data) } else { remove_own(data) };
     match removed {
@@ -90,7 +90,7 @@ fn remove_own(data: &Path) -> io::Result<()> {
         let Ok(name) = entry.file_name().into_string() else { continue };
         // A node replaces files alone.
         let is_copy = is_folder && name.ends_with(".tmp");
-        if (is_node_file(&name) && !is_copy) || (is_folder && is_partition(&name, &path)) {
+        if (is_node_file(&name) && !is_copy) || (path.is_dir() && is_partition(&name, &path)) {
             if is_folder { remove_tree(&path) } else { fs::remove_file(&path) }?;
         }
     }

@@ -261,8 +261,11 @@ impl Home {
         // Whoever waits for a turn waits until all is gone.
         names.sort_by_key(|name| name == LOCK);
         names.iter().try_for_each(|name| self.remove_file(name))?;
-        match fs::remove_dir(&self.folder) {
-            Err(error) if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty) => {
+        let is_spent_link = self.folder.is_symlink() && fs::read_dir(&self.folder).is_ok_and(|mut left| left.next().is_none());
+        match if is_spent_link { fs::remove_file(&self.folder) } else { fs::remove_dir(&self.folder) } {
+            Err(error)
+                if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::NotADirectory) =>
+            {
                 Err(at(&self.folder)(error))
             }
             Ok(()) | Err(_) => Ok(()),

@@ -42,7 +42,7 @@ pub fn man(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes the links. One that is there already and leads here is left alone; anything else of that name is not touched.
+/// Makes the links. One that is there already and leads here is left alone, one that leads nowhere is replaced; anything else of that name is not touched.
 pub fn links(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let folder = Path::new(text(matches, "folder").unwrap_or_default());
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
@@ -50,6 +50,10 @@ pub fn links(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (mut links, mut made, mut failed) = (Vec::new(), String::new(), Vec::new());
     for verb in VERBS {
         let link = folder.join(format!("klog-{}", verb.name));
+        if link.is_symlink() && link.try_exists().is_ok_and(|exists| !exists) {
+            // Where it stays, the next step says so.
+            let _ = fs::remove_file(&link);
+        }
         match symlink(&program, &link) {
             Ok(()) => made += &format!("{}\n", link.display()),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && fs::read_link(&link).is_ok_and(|to| to == program) => {}

@@ -46,6 +46,7 @@ pub enum Came {
 impl FailedFile {
     /// Opens it, so that a wrong name fails before anything is read.
     pub fn open(path: &Path, input: &Input) -> io::Result<FailedFile> {
+        let path = &behind_link(path);
         let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
         // No more at a time than a pipe takes whole: it may be stdout.
         let file = BufWriter::with_capacity(PIPE_BUF, File::options().write(true).create(true).truncate(!is_old).open(path)?);
@@ -102,6 +103,14 @@ impl FailedFile {
         self.earlier = aside.map_or(Earlier::Nothing, Earlier::Aside);
         Ok(())
     }
+}
+
+/// What a link leads to. One that stands for a descriptor, as `/dev/stdout`, is taken as it is: another has opened that file, and keeps it.
+fn behind_link(path: &Path) -> PathBuf {
+    let folder = std::path::absolute(path).ok().and_then(|path| path.parent()?.canonicalize().ok());
+    let is_descriptor = folder.is_some_and(|folder| folder == Path::new("/dev") || folder.starts_with("/proc"));
+    let behind = path.canonicalize().ok().filter(|_| path.is_symlink() && !is_descriptor);
+    behind.unwrap_or_else(|| path.to_owned())
 }
 
 /// Whether some of the input is a pipe or a socket that somebody may still write to.
