@@ -241,6 +241,15 @@ impl Producers {
         });
     }
 
+    /// Forgets, by their records' timestamps, producers whose last batch lies before a gap that was copied. Compaction keeps the last batch only
+    /// of those that the leader knows: of the others a later one may have been in the gap, and their next one would be out of order here.
+    pub(super) fn expire_before_gap(&mut self, gap: Offset, now: WallMs, expiry_ms: i64) {
+        self.entries.retain(|_, producer| {
+            let is_before = producer.batches.back().is_some_and(|batch| batch.last < gap);
+            !is_before || producer.txn_first.is_some() || now.0.saturating_sub(producer.last_timestamp) < expiry_ms
+        });
+    }
+
     /// Forgets those that wrote longest ago and have no transaction open: one in eight, so that it is done seldom. By offsets, which are the
     /// same on every replica.
     fn forget_oldest(&mut self) {

@@ -40,6 +40,22 @@ fn a_copy_has_the_same_bytes_and_knows_the_same_producers() {
     assert_eq!(follower.producers().collect::<Vec<_>>(), leader.producers().collect::<Vec<_>>());
 }
 
+/// Its leader has forgotten it, and compaction has taken its last batch: what is left tells of a sequence that it has passed.
+#[test]
+fn an_expired_producer_is_not_learnt_from_before_a_gap() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut leader = leader(folder.path(), 2);
+    leader.append_as_leader(&batch(&[b"c"], NOW.0), epoch(0), NOW).expect("appends");
+    let (all, config) = (batches(&leader), config(&[]));
+    let late = WallMs(NOW.0 + 2 * config.producer_expiry_ms);
+    for (copied, now, is_known) in [(&[0, 2][..], late, false), (&[0, 2], NOW, true), (&[0, 1, 2], late, true), (&[1, 2], late, true)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut follower = open(folder.path(), &config, CLEAN);
+        follower.append_as_follower(&copied.iter().flat_map(|i| all[*i].clone()).collect::<Vec<_>>(), now).expect("appends");
+        assert_eq!(follower.producers().count(), usize::from(is_known), "{copied:?}");
+    }
+}
+
 #[test]
 fn gaps_are_copied_and_what_goes_back_is_not() {
     let folder = tempfile::tempdir().expect("a folder");
