@@ -66,8 +66,8 @@ pub async fn compaction(node: Arc<Node>) {
         }
         let own = node.clone();
         let round = tokio::task::spawn_blocking(move || own.partitions.compact(&own.clock, own.settings().cleaner_keys_bytes_max)).await;
-        has_more = matches!(round, Ok(Ok(true)));
-        let failure = round.ok().and_then(Result::err).map(|error| error.to_string());
+        has_more = matches!(round, Ok((true, _)));
+        let failure = round.ok().and_then(|(_, done)| done.err()).map(|error| error.to_string());
         // Once is no news: a topic may have been deleted meanwhile. It is tried again after the next rest.
         let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
         node.disk.note_compaction(failure.filter(|_| had_failed));

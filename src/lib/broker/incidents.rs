@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::controller::{Broker, ClusterImage, Record};
 use crate::group::Expulsion;
 use crate::types::limits::{INCIDENTS_TOLD_MAX, INCIDENTS_TOLD_PERIOD};
-use crate::types::{BrokerId, GroupId, Offset, TopicPartition, visible};
+use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, visible};
 
 /// One thing that has happened.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +39,8 @@ pub(super) enum Incident {
     CutCommitted { tp: TopicPartition, cut: Range<Offset>, committed: Offset },
     #[error("member {member:.255} is out of group '{group:.255}': {}", why_out(*why))]
     Expelled { group: GroupId, member: String, why: Expulsion },
+    #[error("the transaction of '{id:.255}' is aborted: it was open for longer than its producer's transaction.timeout.ms, {timeout_ms}")]
+    TimedOut { id: TransactionalId, timeout_ms: i32 },
     /// Without the user's name, which may be a password in the wrong place.
     #[error("a login from {} has failed: the user or the password is wrong", host.trim_start_matches('/'))]
     WrongPassword { host: Arc<str> },

@@ -165,7 +165,7 @@ impl Plan {
         if let Some(name) = recover::owner_of(&folder, &self.home) {
             return Err(ClusterError::DataOfOther { folder, name });
         }
-        let described = match &self.nodes {
+        let described = match self.nodes.as_ref().filter(|nodes| !nodes.is_empty()) {
             Some(nodes) => nodes.clone(),
             None if there.is_empty() => numbered(NODES_DEFAULT),
             None => there.iter().map(|id| DescribedNode { id: *id, port: None, settings: BTreeMap::new() }).collect(),

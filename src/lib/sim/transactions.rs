@@ -82,7 +82,7 @@ fn keep(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
         if around.bug != Some(Bug::EndsForgotten) {
             coordinator.telling.extend(effects.into_iter().map(|effect| match effect {
                 Effect::Mark(marking) => telling(marking, tick),
-                Effect::Append(..) | Effect::Reply(..) => unreachable!("nobody has asked for anything yet"),
+                Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => unreachable!("nobody has asked for anything yet"),
             }));
         }
     }
@@ -211,6 +211,7 @@ fn step(run: &mut Run, event: Event, tick: Tick, around: &mut Around<'_>) {
             match effect {
                 Effect::Reply(ticket, reply) => coordinator.reply(ticket, reply, around),
                 Effect::Mark(marking) => coordinator.telling.push(telling(marking, tick)),
+                Effect::TimedOut(..) => (),
                 Effect::Append(id, records) => {
                     let call = run.next_call;
                     run.next_call += 1;

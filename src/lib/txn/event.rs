@@ -129,6 +129,8 @@ pub enum Effect {
     Reply(Ticket, Reply),
     /// Have a marker written to every partition, for as long as it takes; then say [`Event::Marked`].
     Mark(Marking),
+    /// For the operator: the transaction of this id is being aborted, for it has been open for as many milliseconds as its producer allowed.
+    TimedOut(TransactionalId, i32),
 }
 
 /// The end of a transaction, as its partitions must learn it.

@@ -193,6 +193,7 @@ impl Stage {
                     self.marking.push(marking);
                 }
                 Effect::Reply(ticket, reply) => self.reply(ticket, reply),
+                Effect::TimedOut(id, timeout_ms) => _ = writeln!(self.told, "timed out: {id} after {timeout_ms} ms"),
             }
         }
         if !self.holds {

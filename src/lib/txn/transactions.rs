@@ -246,6 +246,7 @@ impl Transactions {
 
     fn abort_overdue(&mut self, now: Now, out: &mut Vec<Effect>) {
         let overdue = self.resting(|txn| txn.is_overdue(now.wall));
+        out.extend(overdue.iter().map(|(id, txn)| Effect::TimedOut(id.clone(), txn.timeout_ms)));
         let aborts: Vec<Record> = overdue.into_iter().map(|(id, txn)| (id, Some(fence(txn, now.wall)))).collect();
         for abort in aborts {
             self.append(vec![abort], None, out);

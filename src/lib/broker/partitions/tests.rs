@@ -220,7 +220,7 @@ fn a_marker_in_the_active_segment_is_on_the_disk_before_a_compaction() {
     partitions.flush_closed(&clock).expect("syncs");
     let is_synced = || partition.with_log(|log| log.flush_job().expect("is sound").is_none()).expect("is open");
     assert!(!is_synced());
-    partitions.compact(&clock, usize::MAX).expect("compacts");
+    partitions.compact(&clock, usize::MAX).1.expect("compacts");
     assert!(is_synced());
 }
 
@@ -229,7 +229,8 @@ fn only_what_is_on_the_disk_is_compacted() {
     let (_folder, _image, partitions) = filled();
     let (partition, clock) = (partition(&partitions), SystemClock::default());
     let offsets = append_keyed(&partition, &clock);
-    let compacted_to = || partitions.compact(&clock, usize::MAX).ok().and_then(|_| partition.with_log(Log::cleaned_to)).expect("compacts");
+    let compacted_to =
+        || partitions.compact(&clock, usize::MAX).1.ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
     assert!(compacted_to() <= offsets[0]);
     partitions.flush_closed(&clock).expect("syncs");
     assert_eq!(compacted_to(), offsets[2]);
@@ -241,7 +242,7 @@ fn a_compaction_that_has_run_out_of_memory_says_so() {
     let (partition, clock) = (partition(&partitions), SystemClock::default());
     let offsets = append_keyed(&partition, &clock);
     partitions.flush_closed(&clock).expect("syncs");
-    let rounds_count = (1..99).find(|_| !partitions.compact(&clock, 0).expect("compacts"));
+    let rounds_count = (1..99).find(|_| matches!(partitions.compact(&clock, 0), (false, Ok(()))));
     assert!(rounds_count.is_some_and(|count| 1 < count), "{rounds_count:?}");
     assert_eq!(partition.with_log(Log::cleaned_to), Some(offsets[2]));
 }

@@ -26,11 +26,11 @@ impl Partitions {
     }
 
     /// Compaction of all partitions that are kept so, one after the other. Blocks. Gives whether the memory for keys ran out, so that the next
-    /// round has more to do.
-    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> Result<bool, LogError> {
+    /// round has more to do, also where another partition has failed.
+    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> (bool, Result<(), LogError>) {
         let mut has_more = false;
-        self.round(|partition| partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more))?;
-        Ok(has_more)
+        let done = self.round(|partition| partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more));
+        (has_more, done)
     }
 
     /// One partition's trouble is not the others': all have their turn, and the first error is returned.

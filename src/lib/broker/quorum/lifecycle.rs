@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::config::{Layers, Settings, TopicConfig};
 use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
@@ -53,6 +54,7 @@ pub struct Reachable {
 
 /// Registers the node, opens its partitions and waits until it may lead. Takes as long as there is no controller.
 pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartError> {
+    let none = Settings::new();
     let registration = Registration {
         broker: node.id(),
         incarnation: node.quorum.incarnation(),
@@ -60,7 +62,9 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
         advertised: reachable.advertised,
         internal: reachable.internal,
         rack: node.config.settings.get("broker.rack").cloned(),
-        min_in_sync: Some(node.config.settings.get("min.insync.replicas").and_then(|text| text.trim().parse().ok()).unwrap_or(1)),
+        min_in_sync: Some(
+            TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: &node.config.settings }, &none).min_insync_replicas,
+        ),
     };
     let life = tokio::select! {
         life = register(node, &registration) => life,

@@ -14,6 +14,7 @@ use crate::txn::{AppendFailure, AppendId, Ask, Effect, Event, Marking, Record, R
 use crate::types::{Clock as _, Tick, TransactionalId};
 
 use super::super::coordinators::{Coordinator, Coordinators, NotStored, OwnLog, Sort, State, Stored, Unavailable, batch_of, each_record};
+use super::super::incidents::Incident;
 use super::super::node::Node;
 use super::super::partition::Written;
 use super::{TRANSACTIONS_TOPIC, now, rules, send_markers};
@@ -65,7 +66,7 @@ impl Sort for OfTransactions {
         transactions.replayed(&mut effects);
         let marking = effects.into_iter().map(|effect| match effect {
             Effect::Mark(marking) => marking,
-            Effect::Append(..) | Effect::Reply(..) => unreachable!("nobody has asked for anything yet"),
+            Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => unreachable!("nobody has asked for anything yet"),
         });
         Some((transactions, marking.collect()))
     }
@@ -130,6 +131,7 @@ impl Coordinator<OfTransactions> {
                     Effect::Reply(ticket, reply) if Some(ticket) == asker => answer = Some(reply),
                     Effect::Reply(ticket, reply) => state.reply(ticket, reply),
                     Effect::Mark(one) => marking.push(one),
+                    Effect::TimedOut(id, timeout_ms) => node.partitions.notices().happened(&Incident::TimedOut { id, timeout_ms }),
                 }
             }
         }
