@@ -82,8 +82,8 @@ fn data_that_a_decommission_did_not_come_to_remove_go_with_the_cluster() {
 #[test]
 fn up_tells_of_settings_that_do_not_count_and_of_a_node_that_serves_nobody() {
     let place = Place::new();
-    let up = place.cluster("up -d -n 2 --port auto --set log.dirs=/nowhere").good();
-    assert!(up.stderr.contains("log.dirs does not count in a local cluster"), "{up:?}");
+    let up = place.cluster("up -d -n 2 --port auto --set log.dirs=/nowhere --set listeners=PLAINTEXT://:1").good();
+    assert!(["log.dirs", "listeners"].iter().all(|key| up.stderr.contains(&format!("{key} does not count in a local cluster"))), "{up:?}");
     // As a decommission that was killed before it could write anything down.
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let first = Client::connect(ClientConfig::new(up.stdout.split(',').next().unwrap())).await.unwrap();

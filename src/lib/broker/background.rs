@@ -21,7 +21,7 @@ const MEMORY_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
 pub async fn housekeeping(node: Arc<Node>) {
-    let mut retention_at = node.clock().tick().plus_ms(node.settings().retention_check_ms);
+    let mut retention_at = node.clock().tick().plus_ms(node.settings().retention_check_ms.min(node.settings().first_retention_ms));
     // Not the node's: a request that waits for a sync is not to stand in line behind thousands for which nobody does.
     let flushes = Flushes::default();
     loop {

@@ -60,6 +60,8 @@ pub struct BrokerConfig {
     pub request_partitions_max: usize,
     /// How often old segments are looked for.
     pub retention_check_ms: u64,
+    /// How long after a start that is first done at the latest: a node may never run for a whole interval.
+    pub first_retention_ms: u64,
     /// How often recovery points are written.
     pub flush_checkpoint_ms: u64,
     /// How often high watermarks are written.
@@ -305,6 +307,7 @@ impl BrokerConfig {
             fetch_sessions_max: count("max.incremental.fetch.session.cache.slots"),
             request_partitions_max: count("max.request.partition.size.limit"),
             retention_check_ms: ms("log.retention.check.interval.ms"),
+            first_retention_ms: ms("log.initial.task.delay.ms"),
             flush_checkpoint_ms: rest_ms("log.flush.offset.checkpoint.interval.ms"),
             mark_checkpoint_ms: rest_ms("replica.high.watermark.checkpoint.interval.ms"),
             cleaner: is_on("log.cleaner.enable"),

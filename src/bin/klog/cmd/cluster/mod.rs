@@ -98,10 +98,14 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
     for (keys, instead) in [
         (&["node.id", "broker.id", "controller.quorum.voters"][..], "nodes are numbered from 1, or as in the file of klog cluster up -f"),
         (&["log.dirs", "log.dir"], "klog cluster up --data DIR says where the data are"),
+        (&["listeners"], "klog cluster up --port says where nodes listen"),
     ] {
         for key in keys.iter().filter(|key| all().any(|settings| settings.contains_key(**key))) {
             talk.warn(format!("{key} does not count in a local cluster: {instead}"));
         }
+    }
+    if plan.settings.contains_key("advertised.listeners") && plan.nodes.as_ref().is_none_or(|nodes| nodes.len() != 1) {
+        talk.warn("advertised.listeners is the same for all nodes, so clients find one at most: the file of klog cluster up -f has settings for each");
     }
 }
 

@@ -132,8 +132,8 @@ impl<'a> Writers<'a> {
                 Ok(writer)
             }
             Ok(Err(_)) | Err(_) => {
-                let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster makes no topics by itself"));
-                Err(failure.hint("--create makes it, as klog topic create does").into())
+                let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster has not made it by itself"));
+                Err(failure.hint("--create makes it, as klog topic create does, or says why it cannot be made").into())
             }
         }
     }

@@ -46,8 +46,8 @@ impl Listeners {
         let (controllers, clients): (Vec<_>, Vec<_>) = all.into_iter().partition(|(name, _)| is_controllers(name));
         let [(name, address)] = clients[..] else {
             return Err(Failure::usage(format!("{key} has {} listeners for clients, and a node has one: '{list}'", clients.len())).hint(
-                "controller.listener.names says which are for other nodes; a node that is alone and advertises nothing tells each client \
-                 the address that it came to",
+                "keep one in listeners and in advertised.listeners, beside those of controller.listener.names; a node that is alone and \
+                 advertises nothing tells each client the address that it came to",
             ));
         };
         check_protocol(set, key, name)?;
@@ -62,8 +62,11 @@ fn check_protocol(set: &Settings, key: &str, name: &str) -> Result<(), Failure> 
         return Ok(());
     }
     let meaning = if protocol == name { String::new() } else { format!(", which is to speak {protocol}") };
-    Err(Failure::usage(format!("{key} names {name}{meaning}, and this node's one listener is {spoken}"))
-        .hint("ssl.keystore.location makes it speak TLS, sasl.enabled.mechanisms ask for a login; --listen and --advertise take no name"))
+    let hint = match protocol.eq_ignore_ascii_case(UNNAMED) {
+        true => "here ssl.keystore.location and sasl.enabled.mechanisms count wherever they are set: take them out",
+        false => "ssl.keystore.location makes it speak TLS, sasl.enabled.mechanisms ask for a login; --listen and --advertise take no name",
+    };
+    Err(Failure::usage(format!("{key} names {name}{meaning}, and this node's one listener is {spoken}")).hint(hint))
 }
 
 /// The same for what nodes say to each other, which is never in TLS.

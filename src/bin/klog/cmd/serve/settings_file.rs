@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{text, yaml};
+use klog::config::{Scope, key, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
@@ -19,7 +19,12 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         let mut refused = Vec::new();
         for entry in properties::read(path).with_context(reading)? {
             let Err(why) = take(&entry.key, &entry.value) else { continue };
-            let why = if entry.is_named() && !entry.value.contains('=') { &why } else { "it is no setting that klog takes" };
+            let why = match entry.key.as_str() {
+                jaas if jaas.ends_with("sasl.jaas.config") => "klog takes no sasl.jaas.config: --first-user makes a user, klog user more",
+                known if entry.value.is_empty() && key(Scope::Broker, known).is_some() => &why,
+                _ if entry.is_named() && !entry.value.contains('=') => &why,
+                _ => "it is no setting that klog takes",
+            };
             refused.push(format!("line {}: {why}", entry.line));
         }
         return if refused.is_empty() { Ok(()) } else { Err(Failure::usage(format!("{}, {}", path.display(), refused.join("; "))).into()) };
@@ -50,7 +55,7 @@ impl<'de> Visitor<'de> for Settings<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of settings, such as `listen: 127.0.0.1:9092`")
+        f.write_str("a mapping of settings, such as `listen: 127.0.0.1:9092` (a file of KEY=VALUE is named *.properties)")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
