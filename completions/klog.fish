@@ -126,7 +126,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l value -d 'How JSON
 json\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -s K -l key-delimiter -d 'Write key, DELIM, value' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s D -l delimiter -d 'What follows a record [default: \\n]' -r
-complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates; several must all hold' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l isolation -d 'Whether records of open and aborted transactions show [default: committed]' -r -f -a "committed\t''
 uncommitted\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it gave us something' -r
@@ -252,7 +252,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l regex -d 'The names are regular expressions, each matching a whole name'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l regex -d 'The names are regular expressions, each matching a whole name; internal topics are among those that fit'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l cancel -d 'Take moves back that are under way'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l no-wait -d 'Do not wait until the moves are done'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s y -l yes -d 'Do not ask'

@@ -92,6 +92,7 @@ fn rights_are_given_and_taken() {
     let deny = "*\tdeny\tall\ttopic\tlogs-a\t10.0.0.7\n";
     let about = guarded.ok("admin", &["acl", "list", "--topic", "logs-a", "--no-headers"], "");
     assert_eq!(about, format!("bob\tallow\tread\ttopic\tlogs-*\t*\n{write}{deny}"));
+    assert_eq!(guarded.ok("admin", &["acl", "list", "--topic", "lo*", "--no-headers"], ""), about, "of all that begin so");
     let shown = guarded.ok("admin", &["acl", "list", "--user", "alice", "--json"], "");
     assert!(shown.contains(r#""host":"10.0.0.7","name":"logs-a","operation":"all","pattern":"literal","permission":"deny""#), "{shown}");
     guarded.ok("bob", &["produce", "logs-a"], "two\n");

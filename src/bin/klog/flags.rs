@@ -91,6 +91,13 @@ pub fn setting(text: &str) -> Result<(&str, &str), Failure> {
 
 /// Regular expressions that a whole name has to match.
 pub fn patterns(texts: &[&str]) -> Result<Vec<(String, Regex)>, Failure> {
+    // As an expression, `orders-*` fits `orders` and not `orders-1`: the one topic that was not meant.
+    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    let is_beginning = |text: &&str| !text.is_empty() && !text.ends_with('.') && text.chars().all(is_letter);
+    if let Some(beginning) = texts.iter().find_map(|text| text.strip_suffix('*').filter(is_beginning)) {
+        let failure = Failure::usage(format!("in the regular expression '{beginning}*' the star repeats the last character alone"));
+        return Err(failure.hint(format!("'{beginning}.*' are all that begin so")));
+    }
     // `a)|(b` makes sense only between our brackets.
     let compile = |text: &&str| match Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$"))) {
         Ok(regex) => Ok(((*text).to_owned(), regex)),

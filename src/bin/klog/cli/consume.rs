@@ -7,7 +7,7 @@ pub const VERB: Verb = Verb {
     name: "consume",
     about: "Read records, and follow what comes",
     more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: \
-           N:M, :end, @T1:T2. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
+           N:M, :end, @T1:T2, @TIME:+1h. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
            duration back such as -1h. A date or time without an offset is local (TZ). \
            In a group, a position counts where the group has committed nothing yet. A position beyond the \
            end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
@@ -53,7 +53,11 @@ pub const VERB: Verb = Verb {
         one("key-delimiter", "DELIM", "Write key, DELIM, value").short('K'),
         one("delimiter", "DELIM", "What follows a record [default: \\n]").short('D'),
         switch("null", "Write NULL for null").short('Z'),
-        many("grep", "PLACE:REGEX", "Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates"),
+        many(
+            "grep",
+            "PLACE:REGEX",
+            "Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates; several must all hold",
+        ),
         one("isolation", "LEVEL", "Whether records of open and aborted transactions show [default: committed]")
             .choices(&["committed", "uncommitted"]),
         switch("control", "Show the markers at the ends of transactions, too"),

@@ -24,7 +24,8 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
         let with_values = || verb.get_arguments().chain(root.get_arguments()).filter(|flag| flag.get_action().takes_values());
         let (before, attached) = text.split_once('=').map_or((text, None), |(before, value)| (before, Some(value)));
         let name = attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
-        let mut has_value_next = false;
+        // The flag whose value is the next word.
+        let mut wanting = None;
         let mut note_property = |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
             let value = attached.map(OsString::from).or_else(|| next.cloned()).filter(|_| flag.get_id() == "property");
             properties.extend(value.into_iter().flat_map(|value| ["-X".into(), value]));
@@ -34,15 +35,15 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
             continue;
         } else if let Some(long) = before.strip_prefix("--") {
             if let Some(flag) = with_values().find(|flag| flag.get_long() == Some(long)) {
-                has_value_next = attached.is_none() && !flag.is_require_equals_set();
+                wanting = (attached.is_none() && !flag.is_require_equals_set()).then_some(flag);
                 note_property(flag, attached, words.peek());
             }
         } else if let Some(letters) = text.strip_prefix('-') {
             let takes_rest = |(at, letter)| Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, at));
             if let Some((flag, letter, at)) = letters.char_indices().find_map(takes_rest) {
                 let value = &letters[at + letter.len_utf8()..];
-                has_value_next = value.is_empty();
-                note_property(flag, (!has_value_next).then(|| value.strip_prefix('=').unwrap_or(value)), words.peek());
+                wanting = value.is_empty().then_some(flag);
+                note_property(flag, wanting.is_none().then(|| value.strip_prefix('=').unwrap_or(value)), words.peek());
                 if DELIMITERS.contains(&flag.get_id().as_str()) && is_equals_sign(letter, value)? {
                     spelled.push(format!("{text}=").into());
                     continue;
@@ -54,11 +55,25 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
             spelled.extend(properties.iter().cloned());
             continue;
         }
+        if let Some(flag) = wanting.filter(|flag| flag.is_allow_hyphen_values_set())
+            && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, verb, next))
+        {
+            let failure = Failure::usage(format!("{text} wants a value, and {next} is a flag"));
+            return Err(failure.hint(format!("--{}={next} takes it for the value", flag.get_id())));
+        }
         spelled.push(word);
-        spelled.extend(words.next_if(|_| has_value_next));
+        spelled.extend(words.next_if(|_| wanting.is_some()));
     }
     spelled.extend(words);
     Ok(spelled)
+}
+
+/// Whether a word is a flag of this verb. Values may begin with `-`, but where a shell's variable is empty, `-g $GROUP --dry-run` is not to act.
+fn is_flag(root: &Command, verb: &Command, word: &str) -> bool {
+    let long = word.strip_prefix("--").map(|long| long.split_once('=').map_or(long, |(long, _)| long));
+    let is_it =
+        |flag: &Arg| long.is_some() && flag.get_long() == long || flag.get_short().is_some_and(|letter| word == format!("-{letter}"));
+    verb.get_arguments().chain(root.get_arguments()).any(is_it) || word == "--help"
 }
 
 /// To kcat the `=` of `-K=…` is part of the delimiter, to clap it is not. Alone it can only be that; before more it is refused, for the wrong

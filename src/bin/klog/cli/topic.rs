@@ -163,7 +163,7 @@ const REPLICAS: Verb = Verb {
     ],
     flags: &[
         TOPICS,
-        switch("regex", "The names are regular expressions, each matching a whole name"),
+        switch("regex", "The names are regular expressions, each matching a whole name; internal topics are among those that fit"),
         PARTITIONS,
         one("replicas", "N", "How many replicas each partition shall have").short('r'),
         one("on", "IDS", "Only on these brokers: 1,2,3"),

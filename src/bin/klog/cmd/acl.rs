@@ -25,8 +25,9 @@ pub fn list(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let concerns = |acl: &Acl| {
         let everybody = acl.rule.principal.strip_prefix(USER) == Some(ANY);
         let is_about = |(kind, name): &(ResourceKind, &str)| {
+            let is_within = *kind == acl.kind && name.strip_suffix(ANY).is_some_and(|beginning| acl.name.starts_with(beginning));
             let (kind, name) = (Some(*kind), Some((*name).to_owned()));
-            AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
+            is_within || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
         };
         (users.is_empty() || everybody || users.contains(&acl.rule.principal)) && (things.is_empty() || things.iter().any(is_about))
     };

@@ -32,7 +32,7 @@ pub struct Range {
 }
 
 /// What a mistaken position is answered with.
-pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2; \
+pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2, @TIME:+1h; \
                            TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration back as in @-1h";
 
 /// The most digits of an hour.
@@ -81,13 +81,15 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<Range, Failure> {
                 None => continue,
             },
         };
-        let timed = matches!(from, Some(Edge::Time(_)));
+        let since = if let Some(Edge::Time(ms)) = from { Some(ms) } else { None };
         let to = match right {
             "" if from.is_some() => None,
-            given => match edge(given, now_ms).filter(|_| !timed || !is_number(given)).or_else(|| time_after(timed, given, now_ms)) {
-                Some(Edge::Stored) | None => continue,
-                Some(to) => Some(to),
-            },
+            given => {
+                match edge(given, now_ms).filter(|_| since.is_none() || !is_number(given)).or_else(|| time_after(since?, given, now_ms)) {
+                    Some(Edge::Stored) | None => continue,
+                    Some(to) => Some(to),
+                }
+            }
         };
         check_order(text, from, to)?;
         return Ok(Range { from, to });
@@ -95,9 +97,9 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<Range, Failure> {
     Err(refused(text))
 }
 
-/// After `@T1:` a plain time needs no `@` of its own, and a plain number is a time as well.
-fn time_after(timed: bool, text: &str, now_ms: i64) -> Option<Edge> {
-    if timed { parse_time(text, now_ms).map(Edge::Time) } else { None }
+/// After `@T1:` a plain time needs no `@` of its own, a plain number is a time as well, and `+1h` counts from T1.
+fn time_after(since_ms: i64, text: &str, now_ms: i64) -> Option<Edge> {
+    parse_time(text, if text.starts_with('+') { since_ms } else { now_ms }).map(Edge::Time)
 }
 
 fn is_number(text: &str) -> bool {
@@ -191,6 +193,7 @@ mod tests {
             ("@20:@50", range(Edge::Time(20), Edge::Time(50))),
             ("@1000:@2000", range(Edge::Time(1000), Edge::Time(2000))),
             ("@-2h:-1h", range(Edge::Time(NOW - 2 * HOUR), Edge::Time(NOW - HOUR))),
+            ("@-5h:+1h", range(Edge::Time(NOW - 5 * HOUR), Edge::Time(NOW - 4 * HOUR))),
             ("@-2h:end", range(Edge::Time(NOW - 2 * HOUR), Edge::End)),
             ("@2023-11-14T22:13:20Z:2023-11-14T23:13:20Z", range(Edge::Time(1_700_000_000_000), Edge::Time(1_700_000_000_000 + HOUR))),
             ("@2023-11-14T22:13:20+01:00:@now", range(Edge::Time(1_700_000_000_000 - HOUR), Edge::Time(NOW))),

@@ -12,6 +12,8 @@ use klog::types::WallMs;
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
 /// The digits of a date such as `20261218`.
 const DATE_DIGITS: usize = 8;
+/// Those of a date with hour and minute.
+const MINUTE_DIGITS: usize = 12;
 
 /// Now, in milliseconds since 1970.
 pub fn now_ms() -> i64 {
@@ -56,12 +58,14 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         let number: i64 = text.parse().ok()?;
         return Some(match text.len() {
             DATE_DIGITS if text.parse::<civil::Date>().is_ok() => date(text)?,
+            // As milliseconds they would lie before all records.
+            DATE_DIGITS | MINUTE_DIGITS if text.starts_with("20") => return None,
             digits if SECONDS_DIGITS.contains(&digits) => number * 1000,
             _ => number,
         });
     }
     if let Some(span) = text.strip_prefix(['-', '+']) {
-        let span: Span = span.parse().ok().filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
+        let span = parse_span(span).filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
         let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
         let then: Zoned = if text.starts_with('-') { now.checked_sub(span).ok()? } else { now.checked_add(span).ok()? };
         return Some(then.timestamp().as_millisecond());
@@ -88,9 +92,14 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     if let Ok(seconds) = text.parse::<u32>() {
         return Some(Duration::from_secs(u64::from(seconds)));
     }
-    let span: Span = text.parse().ok()?;
+    let span = parse_span(text)?;
     let days = jiff::SpanRelativeTo::days_are_24_hours();
     span.to_duration(days).ok().and_then(|span| Duration::try_from(span).ok())
+}
+
+/// Without commas: to some `1,440m` is a day, to others less than two minutes.
+fn parse_span(text: &str) -> Option<Span> {
+    text.parse().ok().filter(|_| !text.contains(','))
 }
 
 #[cfg(test)]
@@ -109,7 +118,10 @@ mod tests {
             ("1700000000", Some(1_700_000_000_000)),
             ("999999999", Some(999_999_999_000)),
             ("20231114", Some(1_700_000_000_000 - (22 * 60 + 13) * 60_000 - 20_000)),
-            ("20231399", Some(20_231_399)),
+            ("20231399", None),
+            ("202311142213", None),
+            ("86400000", Some(24 * hour)),
+            ("-1,440m", None),
             ("3600000", Some(hour)),
             ("now", Some(NOW)),
             ("-1h", Some(NOW - hour)),
@@ -140,7 +152,7 @@ mod tests {
         for (text, ms) in [("10", 10_000), ("10s", 10_000), ("1m30s", 90_000), ("250ms", 250), ("1d", 86_400_000)] {
             assert_eq!(parse_duration(text).unwrap(), Duration::from_millis(ms), "{text}");
         }
-        for text in ["", "x", "-1s"] {
+        for text in ["", "x", "-1s", "1,000s"] {
             assert!(parse_duration(text).is_none(), "{text}");
         }
     }

@@ -26,7 +26,8 @@ impl Mirror {
         let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
         let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
         let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
-        let is_mirror = |group: &str| group == self.name || group.starts_with(GROUP);
+        let is_mirror =
+            |group: &str| group == self.name || group.strip_prefix(GROUP).is_some_and(|id| id.is_empty() || id.starts_with('-'));
         wanted.retain(|group, _| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
         if whole.is_ok() {
             self.tell_unfitting(&wanted);

@@ -1,8 +1,10 @@
 //! `klog topic trim`.
 
+use std::collections::BTreeMap;
+
 use clap::ArgMatches;
 use klog::types::{Offset, TopicPartition};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
@@ -33,12 +35,24 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let Some((_, end)) = ends.of(tp).filter(is_beyond) else { return true };
             let failure = Failure::failed("OFFSET_OUT_OF_RANGE", format!("{tp} ends at {end}, before offset {offset}"));
             let hint = "-o end deletes all records; -p chooses partitions";
-            report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), failure.hint(hint));
+            report.fail(which(tp), failure.hint(hint));
+            false
+        });
+    }
+    if let Edge::Time(_) = edge {
+        // No record reaches the time either where none has a time at all, and those may be of today.
+        let first_timed = BTreeMap::from_iter(place::resolve(&session, Edge::Time(0), &ends)?);
+        targets.retain(|(tp, _)| {
+            if ends.of(tp).is_none_or(|(start, end)| start == end || first_timed.get(tp) != Some(&end)) {
+                return true;
+            }
+            let failure = Failure::failed("no_timestamps", format!("the records of {tp} have no timestamps, so none is known to be older"));
+            report.fail(which(tp), failure.hint("-o takes an offset, too"));
             false
         });
     }
     for (tp, error) in std::mem::take(&mut ends.failed) {
-        report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error);
+        report.fail(which(&tp), error);
     }
     let dry = talk.dry;
     let deleted = |tp: &TopicPartition, to: Offset| ends.of(tp).map_or(0, |(start, _)| (to - start).get().max(0));
@@ -58,7 +72,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for (tp, outcome) in session.wait(session.client.admin().delete_records(&asked))? {
         match outcome {
             Ok(start) => add(&mut report, &tp, start, deleted(&tp, start)),
-            Err(error) => report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error),
+            Err(error) => report.fail(which(&tp), error),
         }
     }
     report.finish()
@@ -73,6 +87,10 @@ fn refuse_compacted(session: &Session, topic: &str) -> Result<(), Failure> {
     let failure =
         Failure::failed("POLICY_VIOLATION", format!("topic '{topic}' keeps the last record of each key (cleanup.policy=compact)"));
     Err(failure.hint(format!("klog topic config set {topic} cleanup.policy=compact,delete allows it, and lets retention delete too")))
+}
+
+fn which(tp: &TopicPartition) -> Value {
+    json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() })
 }
 
 fn add(report: &mut Report, tp: &TopicPartition, start: Offset, deleted: i64) {
