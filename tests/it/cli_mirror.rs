@@ -674,3 +674,29 @@ fn a_target_that_takes_nothing_is_told_of_though_the_buffer_is_full() {
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
     Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).says("and all others wait for them: ");
 }
+
+/// The target may be an archive, or the cluster that was meant to be the source.
+#[test]
+fn a_target_loses_no_records_to_the_retention_of_its_source() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "archive", "empty", "-c", "retention.ms=3600000", "-c", "segment.ms=7000"], b"");
+    ok(&to, &["topic", "create", "archive", "empty", "-c", "retention.ms=-1"], b"");
+    ok(&to, &["produce", "archive"], b"old\n");
+    let output = klog(&from, &["mirror", from.address(), to.address()], b"");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("'archive' stays at retention.ms=-1"), "{output:?}");
+    for (topic, ms) in [("archive", -1), ("empty", 3_600_000)] {
+        let expected = format!("retention.ms\t{ms}\ttopic\nsegment.ms\t7000\ttopic\n");
+        check(&to, &["topic", "config", "get", topic, "retention.ms", "segment.ms", "--no-headers"], &expected);
+    }
+}
+
+#[test]
+fn only_the_groups_of_mirrors_are_left_behind_and_no_other_holds_their_positions() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t"], b"a\n");
+    ok(&from, &["consume", "t", "-e", "-g", "klog-mirrored"], b"");
+    let output = klog(&from, &["mirror", from.address(), to.address(), "--name", "klog-mirrored"], b"");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("would move the positions of the consumer group"), "{output:?}");
+    ok(&from, &["mirror", from.address(), to.address(), "--groups", ".*"], b"");
+    check(&to, &["group", "export", "klog-mirrored"], "t,0,1\n");
+}

@@ -187,3 +187,14 @@ fn links_to_other_disks_go_with_the_cluster() {
     assert!(is_empty(&place.clusters()) && is_empty(&place.path("cluster")));
     assert!(place.path("partition/partition.metadata").exists());
 }
+
+/// As by the file of `klog topic apply`.
+#[test]
+fn settings_that_a_file_takes_back_are_named() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto --set log.retention.ms=-1").good();
+    place.cluster("down").good();
+    fs::write(place.path("a.yaml"), "name: dev\n").unwrap();
+    let up = place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
+    assert!(up.stderr.contains("taken back: log.retention.ms"), "{up:?}");
+}

@@ -70,10 +70,13 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
 
 /// Whether a word is a flag of this verb. Values may begin with `-`, but where a shell's variable is empty, `-g $GROUP --dry-run` is not to act.
 fn is_flag(root: &Command, verb: &Command, word: &str) -> bool {
-    let long = word.strip_prefix("--").map(|long| long.split_once('=').map_or(long, |(long, _)| long));
-    let is_it =
-        |flag: &Arg| long.is_some() && flag.get_long() == long || flag.get_short().is_some_and(|letter| word == format!("-{letter}"));
-    verb.get_arguments().chain(root.get_arguments()).any(is_it) || word == "--help"
+    let flags = || verb.get_arguments().chain(root.get_arguments());
+    if let Some(long) = word.strip_prefix("--") {
+        let long = long.split_once('=').map_or(long, |(long, _)| long);
+        return long == "help" || flags().any(|flag| flag.get_long() == Some(long));
+    }
+    let letters = word.strip_prefix('-').unwrap_or_default();
+    !letters.is_empty() && letters.chars().all(|letter| flags().any(|flag| flag.get_short() == Some(letter)))
 }
 
 /// To kcat the `=` of `-K=…` is part of the delimiter, to clap it is not. Alone it can only be that; before more it is refused, for the wrong

@@ -7,6 +7,7 @@ use std::time::Duration;
 use klog::client::{Admin, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
+use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::Session;
 use crate::text::offsets::Edge;
@@ -154,6 +155,21 @@ pub fn tell_skipped(talk: Talk, tp: &TopicPartition, skipped: Range<Offset>, end
     if first < behind {
         talk.warn(format!("{tp}: offset {first} was trimmed away before it was read: all before {behind} is left out"));
     }
+}
+
+/// Fails where a group that is to hold a copy's positions has had members: they would go on where the copy is. Where its coordinator does not say
+/// it soon, the copy meets that by itself.
+pub fn refuse_group_of_readers(session: &Session, group: &str, flag: &str) -> Result<(), Failure> {
+    let (admin, groups) = (session.client.admin(), [group.to_owned()]);
+    let Ok(Ok(described)) = session.wait(async { tokio::time::timeout(ASIDE_MAX, admin.describe_groups(&groups)).await }) else {
+        return Ok(());
+    };
+    if described.into_iter().any(|(_, info)| info.is_ok_and(|info| !info.protocol_type.is_empty())) {
+        let failure =
+            Failure::failed("group_in_use", format!("{flag} {group} would move the positions of the consumer group of that name"));
+        return Err(failure.hint("the copy keeps its own in a group, and needs a name that no reader has"));
+    }
+    Ok(())
 }
 
 /// The offset of a place within a partition that reaches from `start` to `end`; `None` for what only a broker or a group knows.

@@ -43,7 +43,14 @@ pub fn program() -> anyhow::Result<PathBuf> {
 
 /// The cluster that is meant.
 fn home(matches: &ArgMatches) -> Result<Home, Failure> {
-    pick(name(matches)?)
+    let name = name(matches)?;
+    let by_file = [("profile", "--profile"), ("properties", "-F")].into_iter().find(|(id, _)| text(matches, id).is_some());
+    // They say which cluster is meant to all other verbs.
+    if let (None, Some((_, flag))) = (name, crate::session::typed_brokers(matches).or(by_file)) {
+        let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
+        return Err(failure.hint("--name does; klog cluster list shows them"));
+    }
+    pick(name)
 }
 
 /// The same for the name that was typed, if any.

@@ -35,6 +35,7 @@ const SAID_MAX: usize = 5;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let plan = plan(matches)?;
     tell_overruled(&plan, talk);
+    tell_dropped(&plan, talk);
     let detach = matches.get_flag("detach");
     runtime()?.block_on(async {
         let mut ends = Ends::new()?;
@@ -98,6 +99,16 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         topics: described.topics,
         owner: None,
     })
+}
+
+/// A file says all settings, and one that was meant for `klog topic apply` reads as one with none.
+fn tell_dropped(plan: &Plan, talk: Talk) {
+    let Some(kept) = plan.home.read().ok().flatten().filter(|_| plan.anew) else { return };
+    let dropped = kept.settings.keys().filter(|key| !plan.settings.contains_key(*key) && !plan.unset.contains(key));
+    let dropped: Vec<&str> = dropped.map(String::as_str).collect();
+    if !dropped.is_empty() {
+        talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {}", dropped.join(", ")));
+    }
 }
 
 /// Keys whose values are taken back. One that klog does not know can only be a slip, unless the cluster has it from another klog.

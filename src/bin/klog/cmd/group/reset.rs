@@ -39,7 +39,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let committed = super::positions(&session, group)?;
     refuse_active(&session, group)?;
     let scope = scope(&session, &texts(matches, "topic"), &committed, &target)?;
-    let plan = plan(&session, group, &target, scope.as_ref(), &committed)?;
+    let plan = plan(&session, group, &target, scope.as_ref(), &committed, talk)?;
     if plan.is_empty() {
         let nothing = |why: String| Failure::failed("nothing_to_reset", why);
         let of_topics = if texts(matches, "topic").is_empty() { "" } else { " for these topics" };
@@ -176,6 +176,7 @@ fn plan(
     target: &Target,
     scope: Option<&Vec<TopicPartition>>,
     committed: &BTreeMap<TopicPartition, CommittedOffset>,
+    talk: Talk,
 ) -> anyhow::Result<Positions> {
     let wanted: Option<Positions> = match target {
         Target::Edge(_) => None,
@@ -196,6 +197,16 @@ fn plan(
         (None, wanted) => wanted.iter().flat_map(|wanted| wanted.keys().cloned()).collect(),
     };
     let ends = Ends::read(session, &tps)?.whole()?;
+    // A time that has lost its @, or an offset of another cluster.
+    let named = |tp: &TopicPartition| match target {
+        Target::Edge(Edge::At(offset)) => Offset::new(i64::try_from(*offset).ok()?),
+        Target::File(_) => wanted.as_ref()?.get(tp).copied(),
+        Target::Edge(_) | Target::Current | Target::Shift(_) | Target::Group(_) => None,
+    };
+    let beyond: Vec<_> = tps.iter().filter(|tp| named(tp).zip(ends.of(tp)).is_some_and(|(offset, (_, end))| end < offset)).collect();
+    if !beyond.is_empty() {
+        talk.warn(format!("the offset is beyond the end, so all records are passed over: {}", list_of(beyond)));
+    }
     let Target::Edge(edge) = target else {
         let clamp = |tp: TopicPartition| {
             let (start, end) = ends.of(&tp)?;

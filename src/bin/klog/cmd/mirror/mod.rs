@@ -75,6 +75,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if open {
         topic::tell_unfound(&source, &patterns(&texts(matches, "topic"))?, matches.get_flag("follow"), talk)?;
     }
+    text(matches, "name").map_or(Ok(()), |name| place::refuse_group_of_readers(&from, name, "--name"))?;
     // Positions say how far one target is: another one has records of its own, or none.
     let name = || target.id.as_ref().map_or_else(|| GROUP.to_owned(), |id| format!("{GROUP}-{id}"));
     let mirror = Mirror {

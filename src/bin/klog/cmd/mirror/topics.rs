@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
-    AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, NewTopic, PartitionInfo, TopicInfo, try_together,
+    AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo, try_together,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::{Mirror, Missing, Settings, is_gone};
+use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
+use crate::cmd::topic::config::keeps_less;
 use crate::cmd::topic::copy::{like, own_settings};
 use crate::exit::Failure;
 
@@ -113,7 +115,43 @@ impl Mirror {
         let given = self.settings_given(&topic.name);
         let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
         self.tell_what_it_drops(&topic.name, alone).await;
-        Ok(self.change(&topic.name, &before, &new.configs).await?)
+        let mut now = new.configs.clone();
+        let is_new_here = |name: &String| before.get(name) != new.configs.get(name) && !given.contains_key(name);
+        for name in self.keeps_more(&topic.name, new.configs.iter().filter(|(name, _)| is_new_here(name))).await {
+            now.remove(&name);
+            before.remove(&name);
+        }
+        Ok(self.change(&topic.name, &before, &now).await?)
+    }
+
+    /// The limits among these settings that would have the target delete records which it has: it may be an archive, or the two clusters were
+    /// named the wrong way round. Each is told.
+    async fn keeps_more(&self, topic: &TopicName, settings: impl Iterator<Item = (&String, &String)>) -> Vec<String> {
+        let limits: BTreeMap<&String, &String> = settings.filter(|(name, _)| name.starts_with("retention.")).collect();
+        if limits.is_empty() {
+            return Vec::new();
+        }
+        let admin = self.to.client.admin();
+        let is_empty = async {
+            let tps = place::ask_partitions(&self.to, topic.as_str(), None).await.ok()?;
+            let ends = Ends::ask(&admin, &tps, Isolation::ReadUncommitted).await.ok()?;
+            Some(tps.iter().all(|tp| ends.of(tp).is_some_and(|(start, end)| start == end)))
+        };
+        if tokio::time::timeout(place::ASIDE_MAX, is_empty).await == Ok(Some(true)) {
+            return Vec::new();
+        }
+        let mut kept = Vec::new();
+        for entry in admin.configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default() {
+            let (name, target) = (entry.name, entry.value.unwrap_or_default());
+            if let Some(source) = limits.get(&name).filter(|source| keeps_less(&name, source, &target)) {
+                self.talk.warn(format!(
+                    "topic '{topic}' stays at {name}={target} in the target, for it would lose records with the source's {source}: \
+                     klog topic config set changes it"
+                ));
+                kept.push(name);
+            }
+        }
+        kept
     }
 
     /// Of the settings that the target alone has. Somebody may have meant them, or an earlier run made them for an earlier topic of that name.
@@ -198,31 +236,5 @@ impl Mirror {
         let (left, kept): (Vec<_>, Vec<_>) = self.settings.take().into_iter().partition(|(topic, _)| topics.contains(topic));
         self.settings.replace(kept.into());
         self.left_settings.borrow_mut().extend(left.into_iter().filter(|(_, settings)| !settings.is_empty()));
-    }
-}
-
-/// Whether a setting has a topic delete records that it would keep with the other value.
-fn keeps_less(name: &str, value: &str, other: &str) -> bool {
-    // Below 0 there is no limit.
-    let limit = |text: &str| text.parse().unwrap_or(u64::MAX);
-    match name {
-        "cleanup.policy" => value.split(',').any(|policy| !other.contains(policy.trim())),
-        "retention.ms" | "retention.bytes" => limit(value) < limit(other),
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_keeps_less() {
-        for (name, less, more) in
-            [("cleanup.policy", "compact,delete", "compact"), ("retention.ms", "9", "10"), ("retention.bytes", "0", "-1")]
-        {
-            assert!(keeps_less(name, less, more) && !keeps_less(name, more, less) && !keeps_less(name, less, less), "{name}");
-        }
-        assert!(!keeps_less("segment.ms", "1", "2"));
     }
 }

@@ -18,6 +18,9 @@ use crate::session::Session;
 /// How long after one look at a change the next one is.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
+/// The settings by which a topic deletes records.
+const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
 /// Shows settings.
 pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
@@ -72,6 +75,8 @@ fn pairs(matches: &ArgMatches, op: fn(String) -> AlterOp) -> Result<Vec<AlterCon
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
     let session = Session::open_current(matches, talk)?;
+    let before =
+        if changes.iter().any(|change| DELETING.contains(&change.name.as_str())) { session.topic_settings(topic).ok() } else { None };
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
     let set = changes.iter().filter_map(|change| match &change.op {
@@ -92,7 +97,24 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     if !changes.iter().all(|change| is_known(change, &entries)) {
         talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
     }
+    for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
+        let (was, now) =
+            (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
+        if now.is_some_and(|now| keeps_less(&name, now, &was)) {
+            talk.note(format!("{topic} may soon delete records that it kept with {name}={was}"));
+        }
+    }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
+}
+
+/// Whether a setting has a topic delete records that it would keep with the other value.
+pub fn keeps_less(name: &str, value: &str, other: &str) -> bool {
+    // Below 0 there is no limit.
+    let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
+    match name {
+        "cleanup.policy" => value.split(',').any(|policy| !other.contains(policy.trim())),
+        _ => DELETING.contains(&name) && limit(value) < limit(other),
+    }
 }
 
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
@@ -157,5 +179,20 @@ fn is_known(change: &AlterConfig, entries: &[ConfigEntry]) -> bool {
         AlterOp::Delete => entry.source != ConfigSource::Topic,
         AlterOp::Append(items) => items.split(',').all(has),
         AlterOp::Subtract(items) => !items.split(',').any(has),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_keeps_less() {
+        for (name, less, more) in
+            [("cleanup.policy", "compact,delete", "compact"), ("retention.ms", "9", "10"), ("retention.bytes", "0", "-1")]
+        {
+            assert!(keeps_less(name, less, more) && !keeps_less(name, more, less) && !keeps_less(name, less, less), "{name}");
+        }
+        assert!(!keeps_less("segment.ms", "1", "2"));
     }
 }

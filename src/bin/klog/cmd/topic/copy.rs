@@ -53,6 +53,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
     let txn = transactional_id(matches)?;
+    txn.map_or(Ok(()), |id| place::refuse_group_of_readers(&session, id, "--txn"))?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let noted = noted_by(&session, earlier)?;

@@ -15,6 +15,7 @@ use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
+use crate::cmd::topic::config::keeps_less;
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
@@ -63,6 +64,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let declared = read(path)?;
     let prune = matches.get_flag("prune");
     let dry = talk.dry;
+    // As it is left by a program that was to write it, and found nothing.
+    if prune && declared.topics.is_empty() {
+        let failure = Failure::usage("no topic is declared, so --prune would delete all that there are");
+        return Err(failure.hint("klog topic delete -r '.*' does that").into());
+    }
     let session = Session::open_current(matches, talk)?;
     let cluster = match declared.topics.values().any(|topic| topic.replicas.is_some()) {
         true => Arc::new(session.wait(session.client.admin().after_reassignments())?.0),
@@ -303,15 +309,7 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
 impl Step {
     /// Whether it has the brokers delete records that they would have kept.
     fn keeps_less(&self) -> bool {
-        let Step::Set { name, from: Some(from), to, .. } = self else { return false };
-        // What is negative is no limit.
-        let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
-        let is_new = |policy: &str| !policy.is_empty() && !from.split(',').any(|before| before.trim() == policy);
-        match name.as_str() {
-            "retention.ms" | "retention.bytes" => limit(to) < limit(from),
-            "cleanup.policy" => to.split(',').map(str::trim).any(is_new),
-            _ => false,
-        }
+        matches!(self, Step::Set { name, from: Some(from), to, .. } if keeps_less(name, to, from))
     }
 
     fn topic(&self) -> &str {
