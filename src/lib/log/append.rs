@@ -114,7 +114,15 @@ impl Log {
         if self.producers.ended_with_sequence(&batch.header).is_some_and(|at| self.may_be_aborted(&batch.header, at)) {
             return Err(AppendError::SequenceAborted { producer_id: batch.header.producer_id, sequence: batch.header.base_sequence });
         }
-        match self.producers.check(&batch.header, marker, origin, self.known_of(batch))? {
+        let verdict = match self.producers.check(&batch.header, marker, origin, self.known_of(batch)) {
+            Err(AppendError::OutOfOrderSequence { .. })
+                if self.config.topic.compact && self.producers.may_have_gone_on(&batch.header, now, self.config.producer_expiry_ms) =>
+            {
+                Verdict::Append
+            }
+            checked => checked?,
+        };
+        match verdict {
             Verdict::Duplicate(known) => {
                 // Its records have the time of the first append.
                 let append_time = batch.append_time.map(|_| WallMs(known.timestamp));
@@ -158,27 +166,25 @@ impl Log {
     /// before a bad one stay; a last one that is cut off is left alone.
     pub fn append_as_follower(&mut self, batches: &[u8], now: WallMs) -> Result<(), AppendError> {
         self.end_cut(now)?;
-        let mut gap = None;
-        let appended = split_batches(batches).take_while(|batch| !matches!(batch, Err(RecordError::Truncated))).try_for_each(|batch| {
-            let batch = batch?;
+        for batch in split_batches(batches) {
+            let batch = match batch {
+                Err(RecordError::Truncated) => return Ok(()),
+                whole => whole?,
+            };
             batch.check_crc()?;
             let header = batch.header();
             let (first, last) = (header.base_offset, header.last_offset());
             if first < 0 || last < first {
                 return Err(AppendError::NotNext { first, end: self.end });
             }
-            gap = (self.end.get() < first).then_some(self.end).or(gap);
             let marker = marker_of(header, batch.bytes());
             if first < self.end.get() {
-                self.append_from_before(header, batch.bytes(), marker, now)
+                self.append_from_before(header, batch.bytes(), marker, now)?;
             } else {
-                self.append(header, batch.bytes(), marker, now)
+                self.append(header, batch.bytes(), marker, now)?;
             }
-        });
-        if let Some(gap) = gap {
-            self.producers.expire_before_gap(gap, now, self.config.producer_expiry_ms);
         }
-        appended
+        Ok(())
     }
 
     /// The first batch of a log that begins inside of it: records were deleted up to there. The segment begins where the batch does

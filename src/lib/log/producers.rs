@@ -140,6 +140,18 @@ impl Producers {
             .is_some_and(|producer| producer.find(batch).is_some() || producer.check_sequence(batch).is_ok())
     }
 
+    /// Whether batches that came between what is known of a producer and this one may have been compacted away. Only those of producers that
+    /// are known stay: a replica that copies the log later learns of an expired one from an earlier batch. By timestamps, so that it holds on
+    /// every replica and after every start; Kafka forgets such a producer, and takes any sequence.
+    pub(super) fn may_have_gone_on(&self, batch: &BatchHeader, now: WallMs, expiry_ms: i64) -> bool {
+        self.entries.get(&batch.producer_id).is_some_and(|producer| {
+            let is_ahead = producer.epoch < batch.producer_epoch
+                || Sequence::wrapped(producer.last_sequence()).is_before(Sequence::wrapped(batch.base_sequence));
+            let is_plain = producer.txn_first.is_none() && !batch.attributes.is_transactional();
+            is_ahead && is_plain && expiry_ms <= now.0.saturating_sub(producer.last_timestamp)
+        })
+    }
+
     /// Where a batch stands that began with the sequence of this transactional one, in a transaction that has ended.
     pub(super) fn ended_with_sequence(&self, batch: &BatchHeader) -> Option<Offset> {
         let producer = self.in_transactions(batch)?;
@@ -238,15 +250,6 @@ impl Producers {
         self.entries.retain(|_, producer| {
             let since = *producer.silent_since.get_or_insert(now);
             producer.txn_first.is_some() || now.0.saturating_sub(since.0) < expiry_ms
-        });
-    }
-
-    /// Forgets, by their records' timestamps, producers whose last batch lies before a gap that was copied. Compaction keeps the last batch only
-    /// of those that the leader knows: of the others a later one may have been in the gap, and their next one would be out of order here.
-    pub(super) fn expire_before_gap(&mut self, gap: Offset, now: WallMs, expiry_ms: i64) {
-        self.entries.retain(|_, producer| {
-            let is_before = producer.batches.back().is_some_and(|batch| batch.last < gap);
-            !is_before || producer.txn_first.is_some() || now.0.saturating_sub(producer.last_timestamp) < expiry_ms
         });
     }
 

@@ -42,17 +42,23 @@ fn a_copy_has_the_same_bytes_and_knows_the_same_producers() {
 
 /// Its leader has forgotten it, and compaction has taken its last batch: what is left tells of a sequence that it has passed.
 #[test]
-fn an_expired_producer_is_not_learnt_from_before_a_gap() {
+fn an_expired_producer_goes_on_behind_a_gap() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut leader = leader(folder.path(), 2);
-    leader.append_as_leader(&batch(&[b"c"], NOW.0), epoch(0), NOW).expect("appends");
-    let (all, config) = (batches(&leader), config(&[]));
-    let late = WallMs(NOW.0 + 2 * config.producer_expiry_ms);
-    for (copied, now, is_known) in [(&[0, 2][..], late, false), (&[0, 2], NOW, true), (&[0, 1, 2], late, true), (&[1, 2], late, true)] {
-        let folder = tempfile::tempdir().expect("a folder");
+    let leader = batches(&leader(folder.path(), 2));
+    // Whether the batch is a duplicate, where it is taken.
+    for (policy, is_late, sequence, expected) in [
+        ("compact", true, 6, Some(false)),
+        ("compact", true, 2, Some(true)),
+        ("compact", true, 0, None),
+        ("compact", false, 6, None),
+        ("delete", true, 6, None),
+    ] {
+        let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[("cleanup.policy", policy)]));
         let mut follower = open(folder.path(), &config, CLEAN);
-        follower.append_as_follower(&copied.iter().flat_map(|i| all[*i].clone()).collect::<Vec<_>>(), now).expect("appends");
-        assert_eq!(follower.producers().count(), usize::from(is_known), "{copied:?}");
+        follower.append_as_follower(&leader[1], NOW).expect("appends");
+        let now = WallMs(NOW.0 + 2 * i64::from(is_late) * config.producer_expiry_ms);
+        let appended = follower.append_as_leader(&sequenced(sequence), epoch(1), now);
+        assert_eq!(appended.ok().map(|appended| appended.duplicate), expected, "{policy}, {is_late}, {sequence}");
     }
 }
 
