@@ -13,6 +13,8 @@ use crate::types::{BrokerId, TopicPartition};
 
 /// How long leaders are read from after a follower has failed.
 const RACKLESS: Duration = Duration::from_secs(10);
+/// How much longer than it was told to wait a follower may take for an answer, before the leader is asked as well.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// After how long the leader is asked again, which may know of a better one: Kafka's default of `metadata.max.age.ms`.
 const LEASE: Duration = Duration::from_secs(300);
 /// How old metadata may be while followers are read from. One that has fallen behind does not say so: it just has nothing new.
@@ -48,18 +50,18 @@ impl Near {
         self.failed_at = Some(now);
     }
 
-    /// The follower to read a partition from, if there is one that is in sync and `is_known`.
+    /// The follower to read a partition from, if there is one that is in sync and `is_there`.
     pub(super) fn follower(
         &mut self,
         tp: &TopicPartition,
         partition: &PartitionInfo,
-        is_known: impl FnOnce(BrokerId) -> bool,
+        is_there: impl FnOnce(BrokerId) -> bool,
         now: Instant,
     ) -> Option<BrokerId> {
         let (named, _) = *self.named.get(tp)?;
         if partition.leader == Some(named) {
             self.named.remove(tp);
-        } else if partition.in_sync.contains(&named) && is_known(named) {
+        } else if partition.in_sync.contains(&named) && is_there(named) {
             return Some(named);
         } else {
             self.give_up(tp, now);
@@ -79,16 +81,16 @@ mod tests {
     use crate::types::{PartitionIndex, TopicName};
 
     /// Node 2 was named. Gives who is asked a while later, if not the leader, and which rack is told.
-    fn check(leader: i32, in_sync: &[i32], is_known: bool, later: Duration) -> (Option<i32>, &'static str) {
+    fn check(leader: i32, in_sync: &[i32], is_there: bool, later: Duration) -> (Option<i32>, &'static str) {
         let (id, index) = (|number: i32| BrokerId::new(number).expect("positive"), PartitionIndex::new(0).expect("positive"));
         let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: index };
         let in_sync = in_sync.iter().copied().map(id).collect();
         let partition = PartitionInfo { index, leader: Some(id(leader)), epoch: None, replicas: Vec::new(), in_sync, offline: Vec::new() };
         let (mut near, now) = (Near::default(), Instant::now());
         near.name(tp.clone(), id(2), now);
-        near.follower(&tp, &partition, |_| is_known, now);
+        near.follower(&tp, &partition, |_| is_there, now);
         near.expire(now + later);
-        (near.follower(&tp, &partition, |_| is_known, now + later).map(BrokerId::get), near.rack("r", now + later))
+        (near.follower(&tp, &partition, |_| is_there, now + later).map(BrokerId::get), near.rack("r", now + later))
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::epochs::Epochs;
 use super::fetched::{AbortedRange, Marks};
-use super::near::Near;
+use super::near::{Near, SILENCE_MAX};
 use super::pace::{Pace, ROUND_MIN};
 use super::reading::{Board, Reading};
 use super::session::{Ask, Asked, Session};
@@ -33,6 +33,9 @@ const MISSING_MAX: Duration = Duration::from_secs(5);
 /// How long a partition that is given up at last is waited for while no broker at all can be reached.
 const GONE_MAX: Duration = Duration::from_secs(5);
 
+/// How long a leader may take for its first answer, in which it names followers, before fetches wait at other brokers.
+const NAMING_MAX: Duration = Duration::from_secs(1);
+
 /// How long the first look for positions waits for leaders that are missing or silent. What the others said is read then; these are looked for
 /// again, twice as long each time: some are far away, or have much to search.
 const SEEK_FIRST_MAX: Duration = Duration::from_secs(1);
@@ -51,7 +54,9 @@ pub(super) struct Reader {
 #[derive(Default)]
 struct Link {
     session: Session,
-    busy: bool,
+    /// Since when a fetch is in flight.
+    busy_since: Option<Instant>,
+    has_answered: bool,
     failures: u32,
     not_before: Option<Instant>,
     /// Of the answers that brought no record.
@@ -153,6 +158,10 @@ impl Reader {
     fn fetch(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + Duration::from_secs(1);
         let (wanted, Haste { full, waits }) = self.wanted(now, &mut wake_at);
+        // Partitions that a leader is about to send to another broker would stand in line behind a fetch that waits there.
+        let is_new = |broker| self.links.get(broker).is_none_or(|link| !link.has_answered);
+        let is_naming = |link: &Link| !link.has_answered && link.busy_since.is_some_and(|at| now < at + NAMING_MAX);
+        let waits = waits && (self.client.config().rack.is_empty() || !wanted.keys().any(is_new) && !self.links.values().any(is_naming));
         // Brokers that lost their last partition keep a session of no use; it goes away by itself.
         for (broker, partitions) in wanted {
             let link = self.links.entry(broker).or_default();
@@ -163,7 +172,7 @@ impl Reader {
             if full {
                 continue;
             }
-            link.busy = true;
+            link.busy_since = Some(now);
             let asked = link.session.ask(partitions.iter().map(|(tp, wanted)| (tp, &wanted.ask)));
             let cap = if asked.by_id { i16::MAX } else { 12 };
             let mut request = request(&self.board.config, asked);
@@ -193,6 +202,7 @@ impl Reader {
         let mut state = self.board.state();
         let full = self.board.is_full(&state);
         let share_bytes = state.share_bytes;
+        let answer_max = self.board.config.fetch_wait_max + SILENCE_MAX;
         let waits = share_bytes.is_none() || !state.partitions.values().any(|reading| reading.is_unheard);
         // That the others had nothing says nothing of it.
         if std::mem::take(&mut state.has_resumed) {
@@ -245,9 +255,12 @@ impl Reader {
                 reading.failed_now(ClientError::NoLeader { tp: tp.clone() });
                 self.refresh_wanted = true;
             }
-            let follower = self.near.follower(tp, partition, |follower| cluster.brokers.contains_key(&follower), now);
+            let busy_since = |follower| self.links.get(&follower).and_then(|link| link.busy_since);
+            let is_there =
+                |follower| cluster.brokers.contains_key(&follower) && busy_since(follower).is_none_or(|at| now < at + answer_max);
+            let follower = self.near.follower(tp, partition, is_there, now);
             let Some(broker) = leader.map(|leader| follower.unwrap_or(leader)) else { continue };
-            if self.links.get(&broker).is_some_and(|link| link.busy) {
+            if self.links.get(&broker).is_some_and(|link| link.busy_since.is_some()) {
                 continue;
             }
             // Brokers pass the limit for one partition of a fetch alone, so each larger batch would take a fetch of its own.
@@ -369,7 +382,7 @@ impl Reader {
         let config = self.client.config();
         let (first, max) = (config.retry_backoff, config.retry_backoff_max);
         let link = self.links.entry(broker).or_default();
-        link.busy = false;
+        (link.busy_since, link.has_answered) = (None, true);
         // A session that the broker forgot is nothing but that; whatever comes twice in a row must not be asked for in a tight loop.
         let mut is_harmless = false;
         let answer = answer.and_then(|response| {

@@ -13,6 +13,9 @@ use crate::client::{ClientError, Cluster, Codec, ProducerConfig, TopicInfo, lock
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs, limits};
 use crate::wire::records::{BatchBuilder, BatchOptions, Compression};
 
+/// A batch that is still open so long after `linger.ms` waits for its leader.
+const OVERDUE_AFTER: Duration = Duration::from_millis(200);
+
 /// Someone who waits for the outcome of one record: its place in the batch, and where to tell.
 pub(super) type Waiter = (i32, oneshot::Sender<Result<Stored, ClientError>>);
 
@@ -469,9 +472,11 @@ impl PartitionQueue {
         taken
     }
 
-    /// How many batches are full and have not left.
-    pub(super) fn backlog(&self) -> usize {
-        lock(&self.state).full.len()
+    /// How many batches should have left: those that are full, and one that has been open for longer than it may `linger`.
+    pub(super) fn backlog(&self, linger: Option<Duration>) -> usize {
+        let state = lock(&self.state);
+        let is_overdue = |open: &OpenBatch| linger.unwrap_or_default() + OVERDUE_AFTER < open.opened.elapsed();
+        state.full.len() + usize::from(state.open.as_ref().is_some_and(is_overdue))
     }
 
     /// When the oldest batch was opened.
@@ -507,6 +512,15 @@ mod tests {
             let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
             accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
         }
+    }
+
+    #[test]
+    fn a_batch_that_is_open_for_long_is_a_backlog() {
+        let (accumulator, topic) = (Arc::new(Accumulator::new(ProducerConfig::default())), TopicName::new("t").expect("a name"));
+        let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("a number") });
+        accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
+        lock(&queue.state).open.iter_mut().for_each(|open| open.opened -= 2 * OVERDUE_AFTER);
+        assert_eq!([None, Some(Duration::from_secs(3600))].map(|linger| queue.backlog(linger)), [1, 0]);
     }
 
     #[tokio::test]

@@ -351,9 +351,9 @@ impl TopicWriter {
             Some(partition) => partition.get() as usize,
             None => {
                 let bytes_len = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-                let is_adaptive = self.accumulator.config.adaptive;
+                let config = &self.accumulator.config;
                 let backlog =
-                    |number| self.queues.get(number).filter(|_| is_adaptive).map_or(0, |queue: &Arc<PartitionQueue>| queue.backlog());
+                    |number: usize| self.queues.get(number).filter(|_| config.adaptive).map_or(0, |queue| queue.backlog(config.linger));
                 self.chooser.choose(record.key, bytes_len, self.queues.len(), &self.led, backlog)
             }
         };

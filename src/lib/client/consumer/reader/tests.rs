@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::client::fake::Broker;
-use crate::client::{ClientConfig, Event};
+use crate::client::{BrokerInfo, ClientConfig, Event, PartitionInfo, TopicInfo};
 use crate::types::PartitionIndex;
 use crate::wire::api::k01_fetch::ResponseTopic;
 use crate::wire::codec::Records;
@@ -280,4 +280,32 @@ fn what_a_follower_refuses_is_asked_of_the_leader() {
         assert!(reader.board.state().partitions.values().all(|reading| reading.sought.is_none() && reading.unread.is_none()));
         assert_eq!(reader.near.rack("r", Instant::now()), "");
     }
+}
+
+/// Nobody may have noticed yet that it hangs, and its leader takes records.
+#[test]
+fn a_follower_that_is_silent_is_not_waited_for() {
+    let (mut reader, leader, wanted) = asked();
+    let (tp, follower, now) = (wanted.into_keys().next().expect("is there"), BrokerId::new(2).expect("positive"), Instant::now());
+    let both = vec![leader, follower];
+    let partition = PartitionInfo {
+        index: tp.partition,
+        leader: Some(leader),
+        epoch: None,
+        replicas: both.clone(),
+        in_sync: both,
+        offline: Vec::new(),
+    };
+    reader.client.update(|cluster| {
+        cluster.brokers.extend([leader, follower].map(|id| (id, BrokerInfo { id, address: "h:1".to_owned(), rack: None })));
+        cluster
+            .topics
+            .insert(tp.topic.clone(), TopicInfo { name: tp.topic.clone(), id: None, internal: false, partitions: vec![partition] });
+    });
+    reader.near.name(tp, follower, now);
+    let asked_at = |reader: &mut Reader, at: Instant| Vec::from_iter(reader.wanted(at, &mut { at }).0.into_keys());
+    assert_eq!(asked_at(&mut reader, now), [follower]);
+    reader.links.entry(follower).or_default().busy_since = Some(now);
+    assert_eq!(asked_at(&mut reader, now + SILENCE_MAX), []);
+    assert_eq!(asked_at(&mut reader, now + 2 * SILENCE_MAX), [leader]);
 }
