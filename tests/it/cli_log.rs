@@ -231,12 +231,16 @@ fn a_partition_behind_a_link_is_not_mended_while_its_node_runs() {
     let folder = tempfile::tempdir().unwrap();
     let (data, moved) = (folder.path().join("data"), folder.path().join("t-0"));
     let mut node = Node::open(&data, &[]);
-    ok(&node, &["produce", "t"], b"a\n");
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
     node.stop();
+    symlink(data.join("t-1"), folder.path().join("current")).unwrap();
     fs::rename(data.join("t-0"), &moved).unwrap();
     symlink(moved, data.join("t-0")).unwrap();
-    let _node = Node::open(&data, &[]);
-    for named in ["t-0", "t-0/", "t-0/00000000000000000000.log"] {
+    let node = Node::open(&data, &[]);
+    for partition in ["0", "1"] {
+        ok(&node, &["produce", "t", "-p", partition], b"a\n");
+    }
+    for named in ["t-0", "t-0/", "t-0/00000000000000000000.log", "../current/"] {
         let output = log(&["repair", data.join(named).to_str().unwrap(), "-y"]);
         assert!(String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{named}: {output:?}");
     }
@@ -248,6 +252,8 @@ fn logs_of_another_kind_are_not_mended() {
     let file = folder.path().join("web-1/20261231.log");
     fs::create_dir(folder.path().join("web-1")).unwrap();
     fs::write(&file, "GET /").unwrap();
-    log(&["repair", folder.path().to_str().unwrap(), "-y"]);
+    for named in [folder.path(), &file] {
+        log(&["repair", named.to_str().unwrap(), "-y"]);
+    }
     assert_eq!(fs::read_to_string(file).unwrap(), "GET /");
 }

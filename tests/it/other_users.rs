@@ -96,7 +96,7 @@ fn no_cluster_lives_in_a_folder_that_anybody_could_have_put_there() {
 
 /// As by `sudo`: the user's node, and the user's next command, have to open it.
 #[test]
-fn what_root_writes_in_the_folder_of_a_user_is_that_users() {
+fn root_leaves_no_file_of_its_own_in_the_folder_of_a_user() {
     let place = Place::new();
     let (partition, config) = (place.path("data/t-0"), place.path("config/klog"));
     for folder in [&partition, &config] {
@@ -105,10 +105,10 @@ fn what_root_writes_in_the_folder_of_a_user_is_that_users() {
             return println!("left out: only root gives a folder away");
         }
     }
-    let segment = partition.join("00000000000000000000.log");
-    fs::write(&segment, "torn").unwrap();
-    place.words(&format!("log repair -y {}", partition.display())).good();
+    fs::write(partition.join("00000000000000000000.log"), "torn").unwrap();
+    place.words(&format!("log repair -y {}", partition.display())).bad(1, &["sudo -u '#65534'"]);
+    assert!(!place.path("data/.lock").exists());
     let set = place.command(&["profile", "set", "p", "-b", "h:1"]).env("XDG_CONFIG_HOME", place.path("config")).output().unwrap();
     assert!(set.status.success(), "{set:?}");
-    assert_eq!([segment, config.join("config.yaml")].map(|file| fs::metadata(file).unwrap().uid()), [NOBODY; 2]);
+    assert_eq!(fs::metadata(config.join("config.yaml")).unwrap().uid(), NOBODY);
 }

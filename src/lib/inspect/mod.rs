@@ -44,6 +44,13 @@ pub struct Segment {
     pub path: PathBuf,
 }
 
+impl Segment {
+    /// Whether it is named as brokers name them. `20261231.log` is more likely somebody's diary.
+    fn is_named_in_full(&self) -> bool {
+        self.path.file_stem().is_some_and(|stem| stem.len() == OFFSET_DIGITS)
+    }
+}
+
 /// The partitions in a data folder, or the one whose folder it is, or the one segment that a `.log` file is. A folder that was set aside
 /// counts only where it is named itself.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
@@ -83,17 +90,20 @@ impl Partition {
 pub fn data_folder(path: &Path, partitions: &[Partition]) -> PathBuf {
     match partitions.first() {
         Some(one) if one.folder != path && !path.is_file() => path.to_owned(),
-        Some(one) => place_of(&one.folder).ok().and_then(|folder| folder.parent().map(Path::to_owned)).unwrap_or_default(),
+        Some(one) => {
+            // A link may lead from a node's folder to another disk, or from elsewhere into a node's folder.
+            let parents = places_of(&one.folder).into_iter().filter_map(|folder| Some(folder.parent()?.to_owned()));
+            parents.min_by_key(|parent| !DataFolder::is_one(parent)).unwrap_or_default()
+        }
         None => path.to_owned(),
     }
 }
 
-/// The whole path of a partition's folder. A link has the partition's name and lies in its node's folder, whatever it leads to; `.` has no name
-/// of its own.
-fn place_of(folder: &Path) -> io::Result<PathBuf> {
+/// The whole paths of a folder: that of the link, where it is one, and that of the folder itself.
+fn places_of(folder: &Path) -> Vec<PathBuf> {
     // Without a slash at its end, which would follow the link.
     let folder = folder.components().as_path();
-    if folder.is_symlink() { std::path::absolute(folder) } else { folder.canonicalize() }
+    std::path::absolute(folder).into_iter().filter(|_| folder.is_symlink()).chain(folder.canonicalize()).collect()
 }
 
 fn nameless(folder: &Path) -> Partition {
@@ -109,20 +119,21 @@ fn in_service(name: &str) -> &str {
 
 /// A folder named `TOPIC-N`, now or before it was set aside, or nothing.
 fn partition(folder: &Path) -> io::Result<Option<Partition>> {
-    let real = place_of(folder)?;
-    let Some(name) = real.file_name().and_then(|name| name.to_str()) else { return Ok(None) };
-    // Not `TopicPartition::parse`: a copy may have a name that no topic can have.
-    let Some((topic, number)) = in_service(name).rsplit_once('-') else { return Ok(None) };
-    let Some(number) = number.parse().ok().filter(|number| 0 <= *number) else { return Ok(None) };
+    let named = |place: &PathBuf| {
+        let name = place.file_name()?.to_str()?;
+        // Not `TopicPartition::parse`: a copy may have a name that no topic can have.
+        let (topic, number) = in_service(name).rsplit_once('-')?;
+        Some((name.to_owned(), topic.to_owned(), number.parse().ok().filter(|number| 0 <= *number)?))
+    };
+    // A link's name counts first; `.` has none of its own.
+    let Some((name, topic, number)) = places_of(folder).iter().find_map(named) else { return Ok(None) };
     let mut segments = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        // `20261231.log` is somebody's diary.
-        let is_named_in_full = path.file_stem().is_some_and(|stem| stem.len() == OFFSET_DIGITS);
-        segments.extend(base_of(&path).filter(|_| is_named_in_full).map(|base| Segment { base, path }));
+        segments.extend(base_of(&path).map(|base| Segment { base, path }).filter(Segment::is_named_in_full));
     }
     segments.sort_by_key(|segment| segment.base);
-    Ok(Some(Partition { name: name.to_owned(), topic: topic.to_owned(), number, folder: folder.to_owned(), segments }))
+    Ok(Some(Partition { name, topic, number, folder: folder.to_owned(), segments }))
 }
 
 /// The offset in the name of a `.log` file.

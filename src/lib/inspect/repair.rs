@@ -9,8 +9,8 @@ use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::{Problem, verify};
-use crate::log::{EPOCH_FILE, allow_gaps};
-use crate::os::{give_to_owner, replace_file, sync_folder};
+use crate::log::{EPOCH_FILE, OFFSET_DIGITS, allow_gaps};
+use crate::os::{replace_file, sync_folder};
 
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +39,10 @@ struct Range {
 
 /// Repairs a partition, or only says what it would do. The caller sees to it that no node runs on the folder.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
+    if let Some(odd) = partition.segments.iter().find(|segment| !segment.is_named_in_full()) {
+        let why = format!("{} is not named as a broker's segments are, with {OFFSET_DIGITS} digits", odd.path.display());
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
     let (mut done, mut left) = (Vec::new(), Vec::new());
     let mut indexes: Vec<PathBuf> = Vec::new();
     let unmarked = unmarked(partition)?;
@@ -101,7 +105,6 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         done.push(Repair { file: path, what: "is removed: it is made again from the log".to_owned() });
     }
     if !dry && !done.is_empty() {
-        give_to_owner(&partition.folder)?;
         sync_folder(&partition.folder)?;
     }
     Ok(Repaired { done, left })

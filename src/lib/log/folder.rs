@@ -176,6 +176,11 @@ impl DataFolder {
         }
     }
 
+    /// Whether a node has ever taken this folder.
+    pub fn is_one(path: &Path) -> bool {
+        path.join(META).exists()
+    }
+
     /// Whether another process has taken the folder. Nothing is made in it.
     pub fn is_in_use(path: &Path) -> bool {
         let lock = path.join(LOCK);

@@ -25,7 +25,7 @@ pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYT
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
-pub use owner::{check_not_planted, give_to_owner, make_private};
+pub use owner::{check_not_planted, make_private};
 #[cfg(test)]
 pub use socket::packets_sent;
 pub use socket::unsent_bytes;

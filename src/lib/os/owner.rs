@@ -1,11 +1,10 @@
 //! Folders among other users of the machine: made so that those cannot look in, and not taken from their hands.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::Path;
 
-use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use nix::unistd::geteuid;
 
 /// Everybody may make names in such a folder, and take away only their own.
@@ -40,20 +39,4 @@ pub fn check_not_planted(path: &Path) -> io::Result<()> {
     let why =
         "belongs to another user, and lies where anybody can make such a folder: run this as that user (sudo -u), or use another place";
     Err(io::Error::other(format!("{} {why}", planted.display())))
-}
-
-/// Gives the files that root has made in another user's folder to that user, who has to open them. Does nothing for anybody but root.
-pub fn give_to_owner(folder: &Path) -> io::Result<()> {
-    let owner = fs::metadata(folder)?;
-    if !geteuid().is_root() || owner.uid() == 0 {
-        return Ok(());
-    }
-    for entry in fs::read_dir(folder)? {
-        // The user may have put links of either kind there, to files that are to stay root's.
-        let Ok(file) = File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(entry?.path()) else { continue };
-        if file.metadata().is_ok_and(|found| found.is_file() && found.uid() == 0 && found.nlink() == 1) {
-            fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
-        }
-    }
-    Ok(())
 }

@@ -54,6 +54,10 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
             spelled.push(word);
             spelled.extend(properties.iter().cloned());
             continue;
+        } else if verb.get_positionals().any(Arg::is_trailing_var_arg_set) {
+            // From here on the words are another program's.
+            spelled.push(word);
+            break;
         }
         if let Some(flag) = wanting.filter(|flag| flag.is_allow_hyphen_values_set())
             && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, verb, next))
@@ -76,7 +80,7 @@ fn is_flag(root: &Command, verb: &Command, word: &str) -> bool {
         return long == "help" || flags().any(|flag| flag.get_long() == Some(long));
     }
     let letters = word.strip_prefix('-').unwrap_or_default();
-    !letters.is_empty() && letters.chars().all(|letter| flags().any(|flag| flag.get_short() == Some(letter)))
+    !letters.is_empty() && letters.chars().all(|letter| letter == 'h' || flags().any(|flag| flag.get_short() == Some(letter)))
 }
 
 /// To kcat the `=` of `-K=…` is part of the delimiter, to clap it is not. Alone it can only be that; before more it is refused, for the wrong

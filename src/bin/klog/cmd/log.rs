@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::Context;
@@ -251,10 +252,20 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Err(found.hint(hint).into())
 }
 
+/// What root makes in a user's folder, that user's node cannot open; and it would write through whatever links the user has put there.
+fn refuse_root(partitions: &[Partition]) -> Result<(), Failure> {
+    let of_user = |one: &Partition| Some((one.folder.clone(), one.folder.metadata().ok()?.uid())).filter(|(_, owner)| *owner != 0);
+    let Some((folder, owner)) = partitions.iter().find_map(of_user).filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
+    let failure =
+        Failure::failed("other_user", format!("{} belongs to user {owner}, whose node could not open what root writes", folder.display()));
+    Err(failure.hint(format!("run it as that user: sudo -u '#{owner}' klog log repair …")))
+}
+
 /// Mends.
 pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let path = Path::new(text(matches, "folder").unwrap_or_default());
     let partitions = find(matches)?;
+    refuse_root(&partitions)?;
     let dry = talk.dry;
     let folder = inspect::data_folder(path, &partitions);
     // Held to the end: a broker that starts meanwhile is told so.

@@ -38,6 +38,9 @@ pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (befo
 /// The most digits of an hour.
 const HOUR_DIGITS: usize = 2;
 
+/// The digits of a date, without and with hour and minute.
+const DATE_DIGITS: [usize; 2] = [8, 12];
+
 /// How far clocks and zones may differ, in milliseconds.
 const AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
@@ -99,7 +102,13 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<Range, Failure> {
 
 /// After `@T1:` a plain time needs no `@` of its own, a plain number is a time as well, and `+1h` counts from T1.
 fn time_after(since_ms: i64, text: &str, now_ms: i64) -> Option<Edge> {
-    parse_time(text, if text.starts_with('+') { since_ms } else { now_ms }).map(Edge::Time)
+    time(text, if text.starts_with('+') { since_ms } else { now_ms })
+}
+
+/// Not the digits of a date that there is not, or of a date with hour and minute: as milliseconds they would lie before all records.
+fn time(text: &str, now_ms: i64) -> Option<Edge> {
+    let is_like_date = text.starts_with("20") && DATE_DIGITS.contains(&text.len());
+    parse_time(text, now_ms).filter(|ms| !is_like_date || text.parse() != Ok(*ms)).map(Edge::Time)
 }
 
 fn is_number(text: &str) -> bool {
@@ -126,8 +135,8 @@ fn edge(text: &str, now_ms: i64) -> Option<Edge> {
         "stored" => return Some(Edge::Stored),
         _ => {}
     }
-    if let Some(time) = text.strip_prefix('@') {
-        return parse_time(time, now_ms).map(Edge::Time);
+    if let Some(text) = text.strip_prefix('@') {
+        return time(text, now_ms);
     }
     let (make, digits): (fn(u64) -> Edge, &str) = match text.as_bytes().first()? {
         b'+' => (Edge::AfterStart, &text[1..]),
@@ -218,6 +227,8 @@ mod tests {
             "1:stored",
             "7:3",
             "@2000:1000",
+            "@20231399",
+            "@202311142213",
             "@12:30",
             "@9:05:30",
             "@12:30:13:30",

@@ -12,8 +12,6 @@ use klog::types::WallMs;
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
 /// The digits of a date such as `20261218`.
 const DATE_DIGITS: usize = 8;
-/// Those of a date with hour and minute.
-const MINUTE_DIGITS: usize = 12;
 
 /// Now, in milliseconds since 1970.
 pub fn now_ms() -> i64 {
@@ -58,8 +56,6 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         let number: i64 = text.parse().ok()?;
         return Some(match text.len() {
             DATE_DIGITS if text.parse::<civil::Date>().is_ok() => date(text)?,
-            // As milliseconds they would lie before all records.
-            DATE_DIGITS | MINUTE_DIGITS if text.starts_with("20") => return None,
             digits if SECONDS_DIGITS.contains(&digits) => number * 1000,
             _ => number,
         });
@@ -118,9 +114,7 @@ mod tests {
             ("1700000000", Some(1_700_000_000_000)),
             ("999999999", Some(999_999_999_000)),
             ("20231114", Some(1_700_000_000_000 - (22 * 60 + 13) * 60_000 - 20_000)),
-            ("20231399", None),
-            ("202311142213", None),
-            ("86400000", Some(24 * hour)),
+            ("20231399", Some(20_231_399)),
             ("-1,440m", None),
             ("3600000", Some(hour)),
             ("now", Some(NOW)),

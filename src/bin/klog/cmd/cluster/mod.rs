@@ -111,7 +111,8 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
             talk.warn(format!("{key} does not count in a local cluster: {instead}"));
         }
     }
-    if plan.settings.contains_key("advertised.listeners") && plan.nodes.as_ref().is_none_or(|nodes| nodes.len() != 1) {
+    let nodes_count = || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
+    if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {
         talk.warn("advertised.listeners is the same for all nodes, so clients find one at most: the file of klog cluster up -f has settings for each");
     }
 }

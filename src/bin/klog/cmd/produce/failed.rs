@@ -11,6 +11,9 @@ use nix::libc::PIPE_BUF;
 use super::options::Input;
 use crate::output::{behind, is_abandoned};
 
+/// So many links in a row Linux follows.
+const LINKS_MAX: usize = 40;
+
 /// Where records that were not stored are kept.
 pub struct FailedFile {
     path: PathBuf,
@@ -46,10 +49,17 @@ pub enum Came {
 impl FailedFile {
     /// Opens it, so that a wrong name fails before anything is read.
     pub fn open(path: &Path, input: &Input) -> io::Result<FailedFile> {
-        let path = &behind_link(path);
-        let is_old = path.symlink_metadata().is_ok_and(|found| found.is_file() && 0 < found.len());
+        let old = behind_links(path).and_then(|behind| Some((behind.symlink_metadata().ok()?, behind)));
+        let old = old.filter(|(found, _)| found.is_file() && 0 < found.len());
+        // By the name that was given, for the system refuses links that others have put in shared folders.
+        let file = File::options().write(true).create(true).truncate(old.is_none()).open(path)?;
+        let opened = file.metadata()?;
+        if old.as_ref().is_some_and(|(found, _)| (found.dev(), found.ino()) != (opened.dev(), opened.ino())) {
+            return Err(io::Error::other("another file has taken its place just now"));
+        }
+        let (is_old, path) = (old.is_some(), old.as_ref().map_or(path, |(_, behind)| behind));
         // No more at a time than a pipe takes whole: it may be stdout.
-        let file = BufWriter::with_capacity(PIPE_BUF, File::options().write(true).create(true).truncate(!is_old).open(path)?);
+        let file = BufWriter::with_capacity(PIPE_BUF, file);
         let earlier = if is_old { Earlier::InPlace } else { Earlier::Nothing };
         Ok(FailedFile { path: path.to_owned(), file, earlier, input: input.clone(), may_be_missed: false, broken: None })
     }
@@ -105,12 +115,13 @@ impl FailedFile {
     }
 }
 
-/// What a link leads to. One that stands for a descriptor, as `/dev/stdout`, is taken as it is: another has opened that file, and keeps it.
-fn behind_link(path: &Path) -> PathBuf {
-    let folder = std::path::absolute(path).ok().and_then(|path| path.parent()?.canonicalize().ok());
-    let is_descriptor = folder.is_some_and(|folder| folder == Path::new("/dev") || folder.starts_with("/proc"));
-    let behind = path.canonicalize().ok().filter(|_| path.is_symlink() && !is_descriptor);
-    behind.unwrap_or_else(|| path.to_owned())
+/// The file that a name leads to. None where a link stands for a descriptor, as `/dev/stdout` does: another has opened that file, and keeps it.
+fn behind_links(path: &Path) -> Option<PathBuf> {
+    let next = |link: &PathBuf| Some(link.with_file_name(fs::read_link(link).ok()?));
+    let hops: Vec<PathBuf> = std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).collect();
+    let is_descriptor =
+        |hop: &PathBuf| hop.parent().and_then(|folder| folder.canonicalize().ok()).is_some_and(|folder| folder.starts_with("/proc"));
+    hops.last().filter(|_| !hops.iter().any(is_descriptor)).cloned()
 }
 
 /// Whether some of the input is a pipe or a socket that somebody may still write to.
