@@ -10,6 +10,9 @@ use crate::types::limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_PARTITION_MAX};
 use crate::types::{Offset, RecordCount, Sequence, WallMs};
 use crate::wire::records::{BatchHeader, ControlType};
 
+/// How soon Kafka forgets a producer whose timestamps have expired (`producer.id.expiration.check.interval.ms`).
+pub(super) const KAFKA_FORGETS_WITHIN_MS: i64 = 600_000;
+
 /// All producers of a log that are not forgotten yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Producers {
@@ -141,14 +144,15 @@ impl Producers {
     }
 
     /// Whether batches that came between what is known of a producer and this one may have been compacted away. Only those of producers that
-    /// are known stay: a replica that copies the log later learns of an expired one from an earlier batch. By timestamps, so that it holds on
-    /// every replica and after every start; Kafka forgets such a producer, and takes any sequence.
+    /// are known stay: a replica that copies the log later learns of an expired one from an earlier batch. Only where Kafka would have
+    /// forgotten it, and would take any sequence: who copies old records has old timestamps, too, and must not overtake a batch that was refused.
     pub(super) fn may_have_gone_on(&self, batch: &BatchHeader, now: WallMs, expiry_ms: i64) -> bool {
         self.entries.get(&batch.producer_id).is_some_and(|producer| {
             let is_ahead = producer.epoch < batch.producer_epoch
                 || Sequence::wrapped(producer.last_sequence()).is_before(Sequence::wrapped(batch.base_sequence));
             let is_plain = producer.txn_first.is_none() && !batch.attributes.is_transactional();
-            is_ahead && is_plain && expiry_ms <= now.0.saturating_sub(producer.last_timestamp)
+            let has_rested = producer.silent_since.is_some_and(|since| KAFKA_FORGETS_WITHIN_MS <= now.0.saturating_sub(since.0));
+            is_ahead && is_plain && has_rested && expiry_ms <= now.0.saturating_sub(producer.last_timestamp)
         })
     }
 

@@ -45,20 +45,23 @@ fn a_copy_has_the_same_bytes_and_knows_the_same_producers() {
 fn an_expired_producer_goes_on_behind_a_gap() {
     let folder = tempfile::tempdir().expect("a folder");
     let leader = batches(&leader(folder.path(), 2));
+    let (old, young, rest) = (2 * 86_400_000, 0, super::super::producers::KAFKA_FORGETS_WITHIN_MS);
     // Whether the batch is a duplicate, where it is taken.
-    for (policy, is_late, sequence, expected) in [
-        ("compact", true, 6, Some(false)),
-        ("compact", true, 2, Some(true)),
-        ("compact", true, 0, None),
-        ("compact", false, 6, None),
-        ("delete", true, 6, None),
+    for (policy, age_ms, rest_ms, sequence, expected) in [
+        ("compact", old, rest, 6, Some(false)),
+        ("compact", old, rest, 2, Some(true)),
+        ("compact", old, rest, 0, None),
+        ("compact", old, rest - 1, 6, None),
+        ("compact", young, rest, 6, None),
+        ("delete", old, rest, 6, None),
     ] {
-        let (folder, config) = (tempfile::tempdir().expect("a folder"), config(&[("cleanup.policy", policy)]));
-        let mut follower = open(folder.path(), &config, CLEAN);
-        follower.append_as_follower(&leader[1], NOW).expect("appends");
-        let now = WallMs(NOW.0 + 2 * i64::from(is_late) * config.producer_expiry_ms);
-        let appended = follower.append_as_leader(&sequenced(sequence), epoch(1), now);
-        assert_eq!(appended.ok().map(|appended| appended.duplicate), expected, "{policy}, {is_late}, {sequence}");
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut follower = open(folder.path(), &config(&[("cleanup.policy", policy)]), CLEAN);
+        let copied_at = WallMs(NOW.0 + age_ms);
+        follower.append_as_follower(&leader[1], copied_at).expect("appends");
+        follower.housekeeping(copied_at, follower.end(), false).expect("looks at it");
+        let appended = follower.append_as_leader(&sequenced(sequence), epoch(1), WallMs(copied_at.0 + rest_ms));
+        assert_eq!(appended.ok().map(|appended| appended.duplicate), expected, "{policy}, {age_ms}, {rest_ms}, {sequence}");
     }
 }
 
