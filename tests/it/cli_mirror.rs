@@ -679,15 +679,26 @@ fn a_target_that_takes_nothing_is_told_of_though_the_buffer_is_full() {
 #[test]
 fn a_target_loses_no_records_to_the_retention_of_its_source() {
     let (from, to) = (Node::start(), Node::start());
-    ok(&from, &["topic", "create", "archive", "empty", "-c", "retention.ms=3600000", "-c", "segment.ms=7000"], b"");
+    ok(&from, &["topic", "create", "archive", "empty", "-c", "retention.ms=3600000", "-c", "cleanup.policy=compact"], b"");
     ok(&to, &["topic", "create", "archive", "empty", "-c", "retention.ms=-1"], b"");
     ok(&to, &["produce", "archive"], b"old\n");
-    let output = klog(&from, &["mirror", from.address(), to.address()], b"");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("'archive' stays at retention.ms=-1"), "{output:?}");
-    for (topic, ms) in [("archive", -1), ("empty", 3_600_000)] {
-        let expected = format!("retention.ms\t{ms}\ttopic\nsegment.ms\t7000\ttopic\n");
-        check(&to, &["topic", "config", "get", topic, "retention.ms", "segment.ms", "--no-headers"], &expected);
-    }
+    let mut mirror = Follower::start(from.address(), &to);
+    assert!(mirror.says.any(|line| line.contains("'archive' stays at retention.ms=-1")));
+    let shown = |topic: &str, expected: &str| {
+        let get = ["topic", "config", "get", topic, "cleanup.policy", "retention.ms", "segment.ms", "--no-headers"];
+        let values = || {
+            String::from_utf8(ok(&to, &get, b""))
+                .unwrap()
+                .lines()
+                .map(|line| line.split('\t').nth(1).unwrap())
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        until(expected, LONG, || (values() == expected).then_some(()));
+    };
+    shown("empty", "compact 3600000 604800000");
+    ok(&from, &["topic", "config", "set", "archive", "retention.ms=7200000", "segment.ms=7000"], b"");
+    shown("archive", "delete -1 7000");
 }
 
 #[test]

@@ -197,4 +197,6 @@ fn settings_that_a_file_takes_back_are_named() {
     fs::write(place.path("a.yaml"), "name: dev\n").unwrap();
     let up = place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
     assert!(up.stderr.contains("taken back: log.retention.ms"), "{up:?}");
+    place.cluster(&format!("status -b {}", up.stdout.trim())).good();
+    place.cluster("down -b 127.0.0.1:1").bad(2, &["which -b does not choose"]);
 }

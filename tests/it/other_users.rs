@@ -107,6 +107,7 @@ fn root_leaves_no_file_of_its_own_in_the_folder_of_a_user() {
     }
     fs::write(partition.join("00000000000000000000.log"), "torn").unwrap();
     place.words(&format!("log repair -y {}", partition.display())).bad(1, &["sudo -u '#65534'"]);
+    place.words(&format!("log repair --dry-run {}", partition.display())).good();
     assert!(!place.path("data/.lock").exists());
     let set = place.command(&["profile", "set", "p", "-b", "h:1"]).env("XDG_CONFIG_HOME", place.path("config")).output().unwrap();
     assert!(set.status.success(), "{set:?}");

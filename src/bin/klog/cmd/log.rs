@@ -265,17 +265,17 @@ fn refuse_root(partitions: &[Partition]) -> Result<(), Failure> {
 pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let path = Path::new(text(matches, "folder").unwrap_or_default());
     let partitions = find(matches)?;
-    refuse_root(&partitions)?;
     let dry = talk.dry;
     let folder = inspect::data_folder(path, &partitions);
+    let in_use = || Failure::failed("in_use", format!("a broker runs on {}", folder.display())).hint("stop it first");
     // Held to the end: a broker that starts meanwhile is told so.
-    let _lock = match DataFolder::open(&folder) {
-        Ok(lock) => lock,
-        Err(FolderError::Locked { path }) => {
-            let failure = Failure::failed("in_use", format!("a broker runs on {}", path.display()));
-            return Err(failure.hint("stop it first").into());
-        }
-        Err(error) => return Err(error.into()),
+    let _lock = match dry {
+        true if DataFolder::is_in_use(&folder) => return Err(in_use().into()),
+        true => None,
+        false => match refuse_root(&partitions).map(|()| DataFolder::open(&folder))? {
+            Err(FolderError::Locked { .. }) => return Err(in_use().into()),
+            taken => Some(taken?),
+        },
     };
     let mut repaired = repair_all(&partitions, true)?;
     let is_needless = repaired.done.is_empty();

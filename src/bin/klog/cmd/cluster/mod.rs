@@ -45,8 +45,14 @@ pub fn program() -> anyhow::Result<PathBuf> {
 fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let name = name(matches)?;
     let by_file = [("profile", "--profile"), ("properties", "-F")].into_iter().find(|(id, _)| text(matches, id).is_some());
+    let typed = crate::session::typed_brokers(matches);
+    let are_its_own = |(brokers, _): (&str, &str)| {
+        let state = Home::pick(None).ok().and_then(|home| home.read().ok()?);
+        state.is_some_and(|state| brokers.split(',').all(|broker| state.nodes.iter().any(|node| node.address() == broker)))
+    };
+    let is_chosen = || name.is_some() || std::env::var_os(klog::cluster::VARIABLE).is_some() || typed.is_some_and(are_its_own);
     // They say which cluster is meant to all other verbs.
-    if let (None, Some((_, flag))) = (name, crate::session::typed_brokers(matches).or(by_file)) {
+    if let Some((_, flag)) = typed.or(by_file).filter(|_| !is_chosen()) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }

@@ -35,7 +35,7 @@ const SAID_MAX: usize = 5;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let plan = plan(matches)?;
     tell_overruled(&plan, talk);
-    tell_dropped(&plan, talk);
+    let dropped = dropped(&plan).join(", ");
     let detach = matches.get_flag("detach");
     runtime()?.block_on(async {
         let mut ends = Ends::new()?;
@@ -47,6 +47,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false => unless_kept(error, &plan.home, again),
         })?;
         tell(&up, began.elapsed(), talk)?;
+        if !dropped.is_empty() {
+            talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {dropped}"));
+        }
         let state = up.cluster.state().clone();
         if let Came::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
             nodes::see_to_leaders(&state, ids, talk).await;
@@ -101,14 +104,10 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
     })
 }
 
-/// A file says all settings, and one that was meant for `klog topic apply` reads as one with none.
-fn tell_dropped(plan: &Plan, talk: Talk) {
-    let Some(kept) = plan.home.read().ok().flatten().filter(|_| plan.anew) else { return };
-    let dropped = kept.settings.keys().filter(|key| !plan.settings.contains_key(*key) && !plan.unset.contains(key));
-    let dropped: Vec<&str> = dropped.map(String::as_str).collect();
-    if !dropped.is_empty() {
-        talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {}", dropped.join(", ")));
-    }
+/// The settings that were kept and are not in the file: one that was meant for `klog topic apply` reads as one with none.
+fn dropped(plan: &Plan) -> Vec<String> {
+    let kept = plan.home.read().ok().flatten().filter(|_| plan.anew).map(|kept| kept.settings).unwrap_or_default();
+    kept.into_keys().filter(|key| !plan.settings.contains_key(key) && !plan.unset.contains(key)).collect()
 }
 
 /// Keys whose values are taken back. One that klog does not know can only be a slip, unless the cluster has it from another klog.

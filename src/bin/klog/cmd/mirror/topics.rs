@@ -10,7 +10,7 @@ use klog::types::{Offset, TopicName, TopicPartition};
 use super::{Mirror, Missing, Settings, is_gone};
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::topic::config::keeps_less;
+use crate::cmd::topic::config::{DELETING, keeps_less};
 use crate::cmd::topic::copy::{like, own_settings};
 use crate::exit::Failure;
 
@@ -98,6 +98,7 @@ impl Mirror {
     async fn make(&self, topic: &TopicInfo, new: &NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
         let client = &self.to.client;
         let Some(there) = there else {
+            self.spared.borrow_mut().remove(&topic.name);
             match self.create(new, false).await {
                 // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
                 Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
@@ -115,19 +116,16 @@ impl Mirror {
         let given = self.settings_given(&topic.name);
         let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
         self.tell_what_it_drops(&topic.name, alone).await;
-        let mut now = new.configs.clone();
         let is_new_here = |name: &String| before.get(name) != new.configs.get(name) && !given.contains_key(name);
-        for name in self.keeps_more(&topic.name, new.configs.iter().filter(|(name, _)| is_new_here(name))).await {
-            now.remove(&name);
-            before.remove(&name);
-        }
-        Ok(self.change(&topic.name, &before, &now).await?)
+        let spared = self.keeps_more(&topic.name, new.configs.iter().filter(|(name, _)| is_new_here(name))).await;
+        self.spared.borrow_mut().entry(topic.name.clone()).or_default().extend(spared);
+        Ok(self.change(&topic.name, &before, &new.configs).await?)
     }
 
-    /// The limits among these settings that would have the target delete records which it has: it may be an archive, or the two clusters were
+    /// Those of these settings that would have the target delete records which it has: it may be an archive, or the two clusters were
     /// named the wrong way round. Each is told.
     async fn keeps_more(&self, topic: &TopicName, settings: impl Iterator<Item = (&String, &String)>) -> Vec<String> {
-        let limits: BTreeMap<&String, &String> = settings.filter(|(name, _)| name.starts_with("retention.")).collect();
+        let limits: BTreeMap<&String, &String> = settings.filter(|(name, _)| DELETING.contains(&name.as_str())).collect();
         if limits.is_empty() {
             return Vec::new();
         }
@@ -145,7 +143,7 @@ impl Mirror {
             let (name, target) = (entry.name, entry.value.unwrap_or_default());
             if let Some(source) = limits.get(&name).filter(|source| keeps_less(&name, source, &target)) {
                 self.talk.warn(format!(
-                    "topic '{topic}' stays at {name}={target} in the target, for it would lose records with the source's {source}: \
+                    "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}: \
                      klog topic config set changes it"
                 ));
                 kept.push(name);
@@ -174,7 +172,8 @@ impl Mirror {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
-        self.with_known(&set.chain(unset).collect(), async |changes| {
+        let is_spared = |name: &String| self.spared.borrow().get(topic).is_some_and(|spared| spared.contains(name));
+        self.with_known(&set.chain(unset).filter(|(name, _)| !is_spared(name)).collect(), async |changes| {
             let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
             if changes.is_empty() {
                 return Ok(());

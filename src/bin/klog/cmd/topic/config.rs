@@ -19,7 +19,7 @@ use crate::session::Session;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The settings by which a topic deletes records.
-const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+pub const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 /// Shows settings.
 pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
