@@ -163,11 +163,14 @@ fn a_folder_that_apache_kafka_runs_on_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     fs::create_dir_all(data.join("t-0")).unwrap();
+    File::create(data.join("t-0/00000000000000000000.log")).unwrap();
     let lock = File::create(data.join(".lock")).unwrap();
     let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&lock, FcntlArg::F_SETLK(&whole)).unwrap();
     let output = log(&["repair", data.to_str().unwrap(), "-y"]);
     assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{output:?}");
+    // No node takes a folder with a log that it has no metadata of, locked or not.
+    fs::remove_dir_all(data.join("t-0")).unwrap();
     let serve = &["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
     let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(serve).output().unwrap();
     assert_ne!(output.status.code(), Some(0), "{output:?}");
@@ -183,6 +186,7 @@ fn a_folder_that_apache_kafka_runs_on_is_refused() {
 fn what_is_no_log_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_str().unwrap();
+    fs::create_dir(folder.path().join("backup-2024")).unwrap();
     for (arguments, status, told) in [
         (&["verify", path][..], 1, "no folder of a partition"),
         (&["verify", "/nowhere/at/all"], 1, "/nowhere/at/all"),

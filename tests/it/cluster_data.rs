@@ -40,8 +40,14 @@ fn what_somebody_put_into_the_folder_of_a_node_stays() {
     let place = Place::new();
     place.cluster("up -d -n 2 --port auto").good();
     let folders = [1, 2].map(|id| place.clusters().join(format!("dev/node-{id}")));
-    let own = ["t-0/partition.metadata", "t.0123456789abcdef0123456789abcdef-delete/a", "klog-boot.tmp"];
-    let others = ["notes.txt", "photos-3/20260101120000000000.jpg", "t-0.copy/00000000000000000000.log", "t (copy)-0/partition.metadata"];
+    let own = ["t-0/partition.metadata", "t-1/klog-spare", "t.0123456789abcdef0123456789abcdef-delete/a", "klog-boot.tmp"];
+    let others = [
+        "notes.txt",
+        "photos-3/20260101120000000000.jpg",
+        "t-0.copy/00000000000000000000.log",
+        "t (copy)-0/partition.metadata",
+        "t-00/partition.metadata",
+    ];
     let put = |id: usize, names: &[&str]| {
         for file in names.iter().map(|name| folders[id - 1].join(name)) {
             fs::create_dir_all(file.parent().unwrap()).unwrap();

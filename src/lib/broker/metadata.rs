@@ -12,15 +12,13 @@ use tokio::time::Instant;
 use crate::config::{BrokerConfig, Layers, Settings};
 use crate::controller::{Broker, ClusterImage, Resource};
 use crate::log::{DataFolder, FolderError, FolderMeta};
+use crate::types::files::OLD_METADATA;
 use crate::types::{BrokerId, Uuid};
 
 use super::connection::tls::security_protocol;
 use super::node::Node;
 use super::quorum::has_log;
 use super::server::ServerConfig;
-
-/// Where a klog of before kept the metadata.
-const OLD_LOG: &str = "klog-metadata.log";
 
 /// Where Apache Kafka keeps its metadata.
 const KAFKAS_LOG: &str = "__cluster_metadata-0";
@@ -98,7 +96,7 @@ pub enum MetadataError {
         lost_count: u64,
     },
     /// It was written by a klog of before there were clusters.
-    #[error("{} was written by an older klog, which kept the metadata in {OLD_LOG}: give another folder (--data)", path.display())]
+    #[error("{} was written by an older klog, which kept the metadata in {OLD_METADATA}: give another folder (--data)", path.display())]
     TooOld {
         /// The folder.
         path: PathBuf,
@@ -146,7 +144,7 @@ impl Metadata {
         {
             return Err(MetadataError::OtherNode { path: folder.path().to_owned(), found: meta.node, own: config.node_id });
         }
-        if folder.path().join(OLD_LOG).exists() {
+        if folder.path().join(OLD_METADATA).exists() {
             return Err(MetadataError::TooOld { path: folder.path().to_owned() });
         }
         // A partition that the metadata do not know is taken for a deleted one, and removed. A node of a cluster learns them from the others.

@@ -8,49 +8,24 @@ use super::ClusterError;
 use super::process::Process;
 use crate::os::remove_tree;
 use crate::types::TopicPartition;
-
-/// Where a node keeps the log of the metadata quorum, in its data folder.
-const QUORUM_LOG: &str = "klog-quorum/raft.log";
-
-/// What says whose a data folder is, which each node writes first.
-pub const META: &str = "meta.properties";
-
-/// What has the number of the process that opens the logs in a data folder, until it has.
-const OPENING: &str = "klog-opening";
-
-/// What else a node keeps beside its partitions.
-const NODE_FILES: [&str; 12] = [
-    ".lock",
-    ".kafka_cleanshutdown",
-    "cleaner-offset-checkpoint",
-    "log-start-offset-checkpoint",
-    "recovery-point-offset-checkpoint",
-    "replication-offset-checkpoint",
-    "klog-applied",
-    "klog-boot",
-    "klog-broker-epoch",
-    "klog-metadata.log",
-    "klog-quorum",
-    OPENING,
-];
+use crate::types::files::{self, LOCK, META, OPENING};
 
 /// Whether a data folder holds something, and nothing that a node has left there.
 pub fn is_foreign(data: &Path) -> bool {
     let names = names_in(data);
     // A node that came no further has a lock alone. File systems have a folder of their own.
-    let is_nothing = |name: &String| [".lock", "lost+found"].contains(&name.as_str());
+    let is_nothing = |name: &String| [LOCK, "lost+found"].contains(&name.as_str());
     !names.iter().all(is_nothing) && !names.iter().any(|name| is_node_file(name) && !is_nothing(name))
 }
 
 /// Whether a node keeps something of this name beside its partitions, or writes it to replace that.
 fn is_node_file(name: &str) -> bool {
-    let replaced = name.strip_suffix(".tmp").unwrap_or(name);
-    replaced == META || NODE_FILES.contains(&replaced)
+    files::OF_NODE.contains(&name.strip_suffix(".tmp").unwrap_or(name))
 }
 
 /// Whether the node with this data folder has a part in a quorum already, whose log says who votes.
 pub fn has_quorum(data: &Path) -> bool {
-    fs::metadata(data.join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
+    fs::metadata(data.join(files::QUORUM).join(files::QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
 }
 
 /// The id of the cluster that a data folder belongs to, where it says one.
@@ -60,7 +35,7 @@ pub fn cluster_id(data: &Path) -> Option<String> {
 
 /// Whether a node runs on this data folder. One without a lock was never used; one that cannot be looked into is the node's to complain of.
 pub fn is_locked(data: &Path) -> bool {
-    fs::File::open(data.join(".lock")).is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+    fs::File::open(data.join(LOCK)).is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
 }
 
 /// Whether the process is about to open the logs in this data folder. After a power cut it reads much of them again.
@@ -99,14 +74,13 @@ fn remove_own(data: &Path) -> io::Result<()> {
 
 /// Whether a folder is a partition's, or was when that was deleted. `photos-3` is none by its name alone, `orders-0.copy` none by what it holds.
 fn is_partition(name: &str, folder: &Path) -> bool {
-    if let Some((_, unique)) = name.strip_suffix("-delete").and_then(|name| name.rsplit_once('.')) {
-        return unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if files::before_deletion(name).is_some() {
+        return true;
     }
     let is_of_log = |name: &String| {
-        let (stem, ending) = name.split_once('.').unwrap_or((name, ""));
-        let is_offset = stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
-        (is_offset && ["log", "index", "timeindex", "txnindex", "snapshot"].contains(&ending))
-            || ["partition.metadata", "partition.metadata.tmp", "leader-epoch-checkpoint"].contains(&name.as_str())
+        let of_segment = ["log", "index", "timeindex", "txnindex", "snapshot", "gapless", "reindexing"];
+        files::of_segment(name).is_some_and(|(_, ending)| of_segment.contains(&ending))
+            || [files::PARTITION_METADATA, files::LEADER_EPOCHS, files::SPARE].contains(&name.strip_suffix(".tmp").unwrap_or(name))
     };
     // An empty one is left by a node that was killed while it made it, or by a removal that was broken off.
     let names = names_in(folder);

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::data::META;
 use super::home::{Home, names};
 use super::ports;
 use super::process::Process;
@@ -12,6 +11,7 @@ use super::spawn;
 use super::state::Wanted;
 use super::{ClusterState, NodeState};
 use crate::types::BrokerId;
+use crate::types::files::META;
 
 /// The state as the running nodes show it, and the data beside theirs; `None` where none run.
 pub fn from_running(home: &Home) -> Option<ClusterState> {

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::data::{META, has_quorum, is_foreign, is_locked, opens_logs};
+use super::data::{has_quorum, is_foreign, is_locked, opens_logs};
 use super::home::Home;
 use super::ports::{self, Bound, PortError};
 use super::probe::{self, Address};
@@ -18,6 +18,7 @@ use super::spawn::{self, Start};
 use super::state::Wanted;
 use super::{ClusterError, ClusterState, NodeState, State, Topic};
 use crate::types::BrokerId;
+use crate::types::files::META;
 
 /// How long nodes may take until a record that was sent to each is acknowledged, beside what it takes them to read their logs.
 pub const READY_MAX: Duration = Duration::from_secs(30);

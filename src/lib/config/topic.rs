@@ -122,8 +122,6 @@ pub struct TopicConfig {
     pub segment_jitter_ms: i64,
     /// Age of a segment.
     pub segment_ms: i64,
-    /// Whether a replica that was not in sync may lead.
-    pub unclean_leader_election: bool,
 }
 
 impl TopicConfig {
@@ -139,7 +137,6 @@ impl TopicConfig {
             Some(Value::Text(text)) => text,
             other => unreachable!("{name} is a text, not {other:?}"),
         };
-        let is_on = |name| value(name) == Some(Value::Boolean(true));
         // No limit is written as −1 in some keys, as the largest number in others.
         let limit = |name| Some(number(name)).filter(|n| 0 <= *n && *n < i64::MAX);
         let list = |name| match value(name) {
@@ -184,7 +181,6 @@ impl TopicConfig {
             segment_index_bytes: size("segment.index.bytes"),
             segment_jitter_ms: number("segment.jitter.ms"),
             segment_ms: number("segment.ms"),
-            unclean_leader_election: is_on("unclean.leader.election.enable"),
         }
     }
 

@@ -14,7 +14,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use crate::log::{DataFolder, FolderError};
-use crate::log::{OFFSET_DIGITS, SWAP_ENDING, SWAP_LEFT};
+use crate::log::{SWAP_ENDING, SWAP_LEFT};
+use crate::types::files;
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
 pub use repair::{Repair, Repaired, repair};
 pub use scan::{FoundBatch, Piece, scan};
@@ -47,7 +48,7 @@ pub struct Segment {
 impl Segment {
     /// Whether it is named as brokers name them. `20261231.log` is more likely somebody's diary.
     fn is_named_in_full(&self) -> bool {
-        self.path.file_stem().is_some_and(|stem| stem.len() == OFFSET_DIGITS)
+        self.path.file_name().and_then(|name| files::of_segment(name.to_str()?)).is_some()
     }
 }
 
@@ -68,7 +69,9 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         if entry.path().is_dir() && entry.file_name().to_str().is_some_and(|name| in_service(name) == name) {
-            found.extend(partition(&entry.path())?);
+            // `backup-2024` has only the name of one.
+            let is_of_log = |one: &Partition| !one.segments.is_empty() || one.folder.join(files::PARTITION_METADATA).exists();
+            found.extend(partition(&entry.path())?.filter(is_of_log));
         }
     }
     found.sort_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));

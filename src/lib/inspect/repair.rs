@@ -9,8 +9,9 @@ use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
 use super::verify::{Problem, verify};
-use crate::log::{EPOCH_FILE, OFFSET_DIGITS, allow_gaps};
+use crate::log::allow_gaps;
 use crate::os::{replace_file, sync_folder};
+use crate::types::files::LEADER_EPOCHS;
 
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +41,7 @@ struct Range {
 /// Repairs a partition, or only says what it would do. The caller sees to it that no node runs on the folder.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     if let Some(odd) = partition.segments.iter().find(|segment| !segment.is_named_in_full()) {
-        let why = format!("{} is not named as a broker's segments are, with {OFFSET_DIGITS} digits", odd.path.display());
+        let why = format!("{} is not named as a broker's segments are, with 20 digits", odd.path.display());
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
     let (mut done, mut left) = (Vec::new(), Vec::new());
@@ -92,7 +93,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
                 indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
             }
-            None if file.ends_with(EPOCH_FILE) => indexes.push(file),
+            None if file.ends_with(LEADER_EPOCHS) => indexes.push(file),
             Some(_) | None => (),
         }
     }

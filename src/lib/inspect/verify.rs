@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
-use crate::log::{EPOCH_FILE, is_exchanging};
+use crate::log::is_exchanging;
 use crate::types::Offset;
+use crate::types::files::LEADER_EPOCHS;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +71,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
             verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
         }
     }
-    verify_epochs(&partition.folder.join(EPOCH_FILE), &mut verified)?;
+    verify_epochs(&partition.folder.join(LEADER_EPOCHS), &mut verified)?;
     Ok(verified)
 }
 

@@ -14,6 +14,7 @@ use super::producers::{Known, Marker, Origin, Verdict};
 use super::segment::{Kind, Segment};
 use super::{AppendError, Log, TxnProof, ValidBatch, snapshot};
 use crate::os::{Appender, PrefaultJob, write_file};
+use crate::types::files::LEADER_EPOCHS;
 use crate::types::{LeaderEpoch, Offset, RecordCount, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, split_batches};
 
@@ -32,8 +33,6 @@ pub struct Appended {
 
 /// The part of the header that the leader writes: base offset, length, leader epoch.
 const STAMP_LEN: usize = 16;
-/// The file in a partition's folder that says which leader epoch began at which offset.
-pub const EPOCH_FILE: &str = "leader-epoch-checkpoint";
 /// Smaller batches are written at once: copying them into the mapped window costs less than remembering them.
 const GATHERED_BATCH_BYTES_MIN: usize = 4 << 10;
 /// So much is gathered at most: what it is copied from and to should still be in the processor's cache.
@@ -301,7 +300,7 @@ impl Log {
         };
         let mut epochs = self.epochs.clone();
         epochs.assign(epoch, Offset::new(header.base_offset).expect("stamped"));
-        write_file(&self.folder.join(EPOCH_FILE), epochs.to_text().as_bytes())?;
+        write_file(&self.folder.join(LEADER_EPOCHS), epochs.to_text().as_bytes())?;
         Ok(Some(epochs))
     }
 

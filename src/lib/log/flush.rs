@@ -6,11 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::append::EPOCH_FILE;
-use super::open::METADATA_FILE;
 use super::segment::Kind;
 use super::{Log, LogError};
 use crate::os::{Appender, LogFile, is_out_of_files, sync_folder, write_back_gently};
+use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// The files that must reach the disk so that everything below an offset is safe.
@@ -141,11 +140,11 @@ impl Log {
             // What a roll noted of producers is all that is known of them once the segments before are deleted.
             let begun = self.segments.iter().filter(|segment| self.sealed_end < segment.base);
             job.others.extend(begun.map(|segment| Kind::Snapshot.path(&self.folder, segment.base)));
-            job.others.push(self.folder.join(EPOCH_FILE));
+            job.others.push(self.folder.join(LEADER_EPOCHS));
             job.folders.push(self.folder.to_path_buf());
             if self.synced_shape.is_none() {
                 // The log's own folder may be new. Records without the id of their topic would pass for those of the next one with its name.
-                job.others.push(self.folder.join(METADATA_FILE));
+                job.others.push(self.folder.join(PARTITION_METADATA));
                 job.folders.extend(self.folder.parent().map(Path::to_path_buf));
             }
         }
@@ -257,9 +256,9 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let mut log = open(folder.path(), &config(&[]), CLEAN);
         let (plain, own) = (batch(&[b"a"], NOW.0), log.folder.to_path_buf());
-        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.join(METADATA_FILE), own.clone(), folder.path().to_owned()]));
+        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.join(PARTITION_METADATA), own.clone(), folder.path().to_owned()]));
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
-        assert!(synced(&mut log, &plain, 1).1.contains(&own.join(EPOCH_FILE)));
+        assert!(synced(&mut log, &plain, 1).1.contains(&own.join(LEADER_EPOCHS)));
         assert!(aborted(&mut log).contains(&Kind::TxnIndex.path(&own, offset(0))));
         // The second time it is a segment that was closed and synced before.
         for _ in 0..2 {

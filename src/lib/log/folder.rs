@@ -16,13 +16,8 @@ use std::time::UNIX_EPOCH;
 
 use super::Removal;
 use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, replace_file, sync_all, sync_folder, write_file};
+use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
-
-const LOCK: &str = ".lock";
-const CLEAN: &str = ".kafka_cleanshutdown";
-const BOOT: &str = "klog-boot";
-const OPENING: &str = "klog-opening";
-const META: &str = "meta.properties";
 
 /// Offsets of many partitions.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -116,10 +111,10 @@ pub enum Checkpoint {
 impl Checkpoint {
     fn name(self) -> &'static str {
         match self {
-            Checkpoint::RecoveryPoint => "recovery-point-offset-checkpoint",
-            Checkpoint::LogStart => "log-start-offset-checkpoint",
-            Checkpoint::HighWatermark => "replication-offset-checkpoint",
-            Checkpoint::Cleaned => "cleaner-offset-checkpoint",
+            Checkpoint::RecoveryPoint => files::RECOVERY_POINTS,
+            Checkpoint::LogStart => files::LOG_STARTS,
+            Checkpoint::HighWatermark => files::HIGH_WATERMARKS,
+            Checkpoint::Cleaned => files::CLEANED,
         }
     }
 }
@@ -217,7 +212,7 @@ impl DataFolder {
 
     /// The topic's id in the folder of a partition, if there is such a folder and it says one.
     pub fn topic_id(&self, tp: &TopicPartition) -> Option<TopicId> {
-        let metadata = fs::read_to_string(self.partition(tp).join(super::open::METADATA_FILE)).ok()?;
+        let metadata = fs::read_to_string(self.partition(tp).join(files::PARTITION_METADATA)).ok()?;
         metadata.lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim()))
     }
 
@@ -241,10 +236,7 @@ impl DataFolder {
     pub fn leftovers(&self) -> Result<Vec<(String, Removal)>, FolderError> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(io_at(&self.path))?;
         let leftover = |entry: &fs::DirEntry| {
-            let whole = entry.file_name();
-            let (name, unique) = whole.to_str()?.strip_suffix("-delete")?.rsplit_once('.')?;
-            let is_unique = unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit());
-            is_unique.then(|| (name.to_owned(), Removal::of_renamed(entry.path())))
+            Some((files::before_deletion(entry.file_name().to_str()?)?.to_owned(), Removal::of_renamed(entry.path())))
         };
         Ok(entries.iter().filter_map(leftover).collect())
     }
@@ -372,8 +364,7 @@ pub fn partition_of(folder: &Path) -> Option<TopicPartition> {
 
 /// Whether there is a part of a log in a folder. A power cut may have taken the file that says which topic's it is.
 fn holds_segment(folder: &Path) -> bool {
-    let is_segment =
-        |name: &str| name.strip_suffix(".log").is_some_and(|base| base.len() == 20 && base.bytes().all(|b| b.is_ascii_digit()));
+    let is_segment = |name: &str| matches!(files::of_segment(name), Some((_, "log")));
     let mut entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_name().to_str().is_some_and(is_segment))
 }

@@ -4,12 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::append::EPOCH_FILE;
 use super::error::io_at;
 use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
 use super::{Log, LogError, ReadFrom};
 use crate::os::{Appender, WriteBack, remove_tree, write_file};
+use crate::types::files::LEADER_EPOCHS;
 use crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 
@@ -243,7 +243,7 @@ impl Log {
 
     fn keep_epochs(&mut self, change: impl Fn(&mut super::Epochs, Offset, Offset) -> bool) -> Result<(), LogError> {
         if change(&mut self.epochs, self.start, self.end) {
-            let path = self.folder.join(EPOCH_FILE);
+            let path = self.folder.join(LEADER_EPOCHS);
             write_file(&path, self.epochs.to_text().as_bytes()).map_err(io_at(path))?;
         }
         Ok(())

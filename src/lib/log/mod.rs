@@ -33,7 +33,7 @@ use crate::os::Appender;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records;
 
-pub use append::{Appended, EPOCH_FILE};
+pub use append::Appended;
 pub use clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 pub use compact::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub use error::{AppendError, LogError, ReadError};
@@ -41,7 +41,7 @@ pub use flush::{FlushJob, FlushedTo};
 pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown, partition_of};
 pub use index::AbortedTxn;
 pub use keep::{Housekeeping, Removal, set_stray_aside};
-pub use open::{OFFSET_DIGITS, OpenAs, SWAP_ENDING, SWAP_LEFT, allow_gaps, gaps_end, is_too_far};
+pub use open::{OpenAs, SWAP_ENDING, SWAP_LEFT, allow_gaps, gaps_end, is_too_far};
 pub use producers::{Marker, ProducerView};
 pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
 pub use spare::SpareJob;

@@ -21,7 +21,7 @@ use std::ops::{Bound, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::append::{EPOCH_FILE, Gathered, marker_of};
+use super::append::{Gathered, marker_of};
 use super::compact::{COMPACTING, Step};
 use super::epochs::Epochs;
 use super::error::io_at;
@@ -32,17 +32,13 @@ use super::keep::remove_segment;
 use super::pieces::Pieces;
 use super::producers::Producers;
 use super::segment::{FileLens, Kind, Segment, Youngest};
-use super::spare::{SPARE_FILE, Spare};
+use super::spare::Spare;
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
 use crate::os::{LogFile, even_if_full, remove_tree, sync_folder, write_file};
+use crate::types::files::{self, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, is_old_message};
-
-pub(super) const METADATA_FILE: &str = "partition.metadata";
-
-/// So many digits has the offset that a segment's files are named after.
-pub const OFFSET_DIGITS: usize = 20;
 
 /// No log gets so far, and behind it there is room to count on.
 const OFFSET_MAX: i64 = 1 << 62;
@@ -171,7 +167,7 @@ impl Log {
             });
         }
         open_metadata(&folder, topic_id)?;
-        let epochs = std::fs::read_to_string(folder.join(EPOCH_FILE)).ok().and_then(|text| Epochs::parse(&text));
+        let epochs = std::fs::read_to_string(folder.join(LEADER_EPOCHS)).ok().and_then(|text| Epochs::parse(&text));
         let has_epochs = epochs.is_some();
         let mut segments: Vec<Segment> = listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
         if segments.is_empty() {
@@ -230,7 +226,7 @@ impl Log {
         log.epochs.truncate(end);
         noted.advance(start);
         if log.epochs != noted {
-            let (path, text) = (log.folder.join(EPOCH_FILE), log.epochs.to_text().into_bytes());
+            let (path, text) = (log.folder.join(LEADER_EPOCHS), log.epochs.to_text().into_bytes());
             even_if_full(write_file, &path, &text).map_err(io_at(path))?;
         }
         log.open_producers(listing.snapshots, now)?;
@@ -629,18 +625,18 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let entry = entry.map_err(io_at(folder))?;
         let name = entry.file_name();
-        listing.has_spare |= name == SPARE_FILE;
-        let Some((stem, suffix)) = name.to_str().and_then(|name| name.split_once('.')) else { continue };
-        if suffix == SWAP_ENDING {
+        listing.has_spare |= name == SPARE;
+        let Some(name) = name.to_str() else { continue };
+        if name.split_once('.').is_some_and(|(_, suffix)| suffix == SWAP_ENDING) {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
-        let base = stem.parse().ok().and_then(Offset::new).filter(|_| stem.len() == OFFSET_DIGITS);
-        let replaced = [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.to_str()?.strip_suffix(odd));
-        if replaced.is_some_and(|replaced| base.is_some() || [METADATA_FILE, EPOCH_FILE].contains(&replaced)) {
+        let of_segment = files::of_segment(name);
+        let replaced = [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
+        if replaced.is_some_and(|replaced| of_segment.is_some() || [PARTITION_METADATA, LEADER_EPOCHS].contains(&replaced)) {
             listing.odd.push(entry.path());
             continue;
         }
-        let Some(base) = base else { continue };
+        let Some((base, suffix)) = of_segment else { continue };
         // Of the file, also where this is a link to it.
         let len = || std::fs::metadata(entry.path()).map(|metadata| metadata.len()).map_err(io_at(entry.path()));
         let mut lens = |set: fn(&mut FileLens, u64)| len().map(|len| set(listing.segments.entry(base).or_default(), len));
@@ -664,16 +660,14 @@ pub(super) fn files_of(kind: Kind, folder: &Path) -> Result<Vec<Offset>, LogErro
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(io_at(folder))? {
         let name = entry.map_err(io_at(folder))?.file_name();
-        let stem =
-            name.to_str().and_then(|name| name.strip_suffix(kind.suffix())?.strip_suffix('.')).filter(|stem| stem.len() == OFFSET_DIGITS);
-        found.extend(stem.and_then(|stem| stem.parse().ok()).and_then(Offset::new));
+        found.extend(name.to_str().and_then(files::of_segment).filter(|(_, suffix)| *suffix == kind.suffix()).map(|(base, _)| base));
     }
     Ok(found)
 }
 
 /// Notes whose partition it is (Kafka's `partition.metadata`).
 fn open_metadata(folder: &Path, topic_id: TopicId) -> Result<(), LogError> {
-    let path = folder.join(METADATA_FILE);
+    let path = folder.join(PARTITION_METADATA);
     let text = format!("version: 0\ntopic_id: {topic_id}");
     if std::fs::read_to_string(&path).is_ok_and(|known| known == text) {
         return Ok(());

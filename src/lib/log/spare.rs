@@ -11,9 +11,8 @@ use super::Log;
 use super::segment::{Kind, Segment};
 use crate::os::{FullLen, LogFile};
 use crate::types::WallMs;
+use crate::types::files::SPARE;
 
-/// Kafka passes over a file of such a name.
-pub(super) const SPARE_FILE: &str = "klog-spare";
 /// A segment that is full after no more than this fills fast.
 const FAST_SEGMENT_MS: i64 = 15_000;
 /// From fewer bytes nobody can tell how fast a segment fills.
@@ -21,7 +20,7 @@ const FAST_BYTES_MIN: i64 = 64 << 20;
 /// The part of a segment that may stay allocated behind its last batch.
 const SLACK_PARTS: u64 = 64;
 
-/// What stands under the name [`SPARE_FILE`].
+/// What stands under the name [`SPARE`].
 #[derive(Debug)]
 pub(super) enum Spare {
     Absent,
@@ -66,7 +65,7 @@ impl Log {
         }
         // Where it cannot be made, not every append tries again. It is made here: by the time the job runs, the folder may be another topic's.
         self.spare = Spare::Stale;
-        let file = LogFile::open(&self.folder.join(SPARE_FILE)).ok()?;
+        let file = LogFile::open(&self.folder.join(SPARE)).ok()?;
         let is_ready = Arc::default();
         self.spare = Spare::Made { is_ready: Arc::clone(&is_ready) };
         Some(SpareJob { file, full: self.full_len(), is_ready })
@@ -91,7 +90,7 @@ impl Log {
     /// Makes the spare the file of the segment that begins at the log's end.
     pub(super) fn spare_take(&mut self) -> io::Result<()> {
         self.spare = Spare::Stale;
-        fs::rename(self.folder.join(SPARE_FILE), Kind::Log.path(&self.folder, self.end))?;
+        fs::rename(self.folder.join(SPARE), Kind::Log.path(&self.folder, self.end))?;
         self.spare = Spare::Absent;
         Ok(())
     }
@@ -106,7 +105,7 @@ impl Log {
         if matches!(self.spare, Spare::Absent) {
             return None;
         }
-        let aside = super::keep::set_aside(self.folder.join(SPARE_FILE)).ok()?;
+        let aside = super::keep::set_aside(self.folder.join(SPARE)).ok()?;
         self.spare = Spare::Absent;
         aside
     }

@@ -19,7 +19,7 @@ use crate::wire::codec::DecodeError;
 
 pub use message::Message;
 pub use quorum::Quorum;
-pub use wal::LOG as LOG_FILE;
+use wal::LOG as LOG_FILE;
 use wal::SNAPSHOT as SNAPSHOT_FILE;
 
 /// How one node takes part.

@@ -24,7 +24,7 @@ use crate::os::Disk;
 use crate::wire::codec::message;
 
 /// The name of the log file.
-pub const LOG: &str = "raft.log";
+pub const LOG: &str = crate::types::files::QUORUM_LOG;
 /// The name of the snapshot's file.
 pub const SNAPSHOT: &str = "raft.snapshot";
 /// A new cluster's log begins behind this entry, which nobody wrote: a node that has not even that learns the members from a snapshot.

@@ -199,7 +199,8 @@ impl TopicPartition {
     /// The one that is written so, as its folder is called; `None` for any other text.
     pub fn parse(text: &str) -> Option<TopicPartition> {
         let (topic, partition) = text.rsplit_once('-')?;
-        Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition.parse().ok()?)? })
+        let partition = PartitionIndex::new(partition.parse().ok()?).filter(|number| number.to_string() == partition)?;
+        Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition })
     }
 }
 

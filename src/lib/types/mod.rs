@@ -1,5 +1,6 @@
 //! The vocabulary: positions, epochs, ids and limits. Owns what the words mean; must never know bytes or I/O.
 
+pub mod files;
 pub mod limits;
 pub mod pattern;
 

@@ -8,14 +8,14 @@ use std::path::Path;
 
 use super::super::metadata::MetadataError;
 use crate::raft::Status;
+use crate::types::files::APPLIED;
 
-const FILE: &str = "klog-applied";
 /// Stands in the place of the first digit where the node was one of several voters.
 const AMONG_OTHERS: char = '+';
 
 /// Notes that everything up to `index` is committed. In place and not synced: a note that is lost or old protects less.
 pub fn note(data: &Path, index: u64, votes_alone: bool) {
-    let file = File::options().write(true).create(true).truncate(false).open(data.join(FILE));
+    let file = File::options().write(true).create(true).truncate(false).open(data.join(APPLIED));
     let first = if votes_alone { '0' } else { AMONG_OTHERS };
     let _ = file.and_then(|file| file.write_all_at(format!("{first}{index:019}").as_bytes(), 0));
 }
@@ -23,7 +23,7 @@ pub fn note(data: &Path, index: u64, votes_alone: bool) {
 /// Fails where the log ends before what was noted. One of several voters gets from the others what it lacks, unless what is left of its log has it
 /// vote alone. To be asked before the log gets any entry, which would hide that from the next start.
 pub fn check(data: &Path, log: &Status) -> Result<(), MetadataError> {
-    let text = fs::read_to_string(data.join(FILE)).unwrap_or_default();
+    let text = fs::read_to_string(data.join(APPLIED)).unwrap_or_default();
     let learns = text.starts_with(AMONG_OTHERS) && !log.voters.iter().eq([&log.me]);
     match text.parse::<u64>().ok().filter(|noted| log.last_index < *noted && !learns) {
         Some(noted) => Err(MetadataError::ShortMetadata { path: data.to_owned(), lost_count: noted - log.last_index }),

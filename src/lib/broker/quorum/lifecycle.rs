@@ -15,6 +15,7 @@ use crate::config::{Layers, Settings, TopicConfig};
 use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
 use crate::log::Shutdown;
 use crate::os::{even_if_full, write_file};
+use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
@@ -30,8 +31,6 @@ use super::controller::{Beat, BeatAnswer, Intent};
 use super::driver::Ask as DriverAsk;
 use super::fitness::Fitness;
 
-/// Where the epoch is noted under which the logs of the data folder are written.
-const EPOCH_FILE: &str = "klog-broker-epoch";
 /// How long a node rests before it asks the same again.
 const AGAIN: Duration = Duration::from_millis(50);
 /// After so long without a registration the operator is told.
@@ -61,7 +60,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
         logs: logs_of(node),
         advertised: reachable.advertised,
         internal: reachable.internal,
-        rack: node.config.settings.get("broker.rack").cloned(),
+        rack: node.settings().rack.clone(),
         min_in_sync: Some(
             TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: &node.config.settings }, &none).min_insync_replicas,
         ),
@@ -74,7 +73,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
     if read_epoch(node).is_some_and(|noted| life.epoch <= noted) {
         return Err(MetadataError::OldMetadata { path: node.folder.path().to_owned() }.into());
     }
-    let path = node.folder.path().join(EPOCH_FILE);
+    let path = node.folder.path().join(BROKER_EPOCH);
     // Not synced: after a power cut nobody vouches for the logs in any case.
     let epoch = life.epoch.get().to_string().into_bytes();
     even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
@@ -162,7 +161,7 @@ fn logs_of(node: &Node) -> Logs {
 
 /// That there are no partitions does not say so by itself: a power cut takes those that are young, and may leave the note of the epoch empty.
 fn is_new_disk(node: &Node) -> bool {
-    !node.folder.path().join(EPOCH_FILE).exists() && node.folder.partitions().is_ok_and(|found| found.is_empty())
+    !node.folder.path().join(BROKER_EPOCH).exists() && node.folder.partitions().is_ok_and(|found| found.is_empty())
 }
 
 /// The epoch under which the logs were written, if nothing of them can have been lost since.
@@ -175,7 +174,7 @@ fn noted_epoch(node: &Node) -> Option<BrokerEpoch> {
 }
 
 fn read_epoch(node: &Node) -> Option<BrokerEpoch> {
-    let text = std::fs::read_to_string(node.folder.path().join(EPOCH_FILE)).ok()?;
+    let text = std::fs::read_to_string(node.folder.path().join(BROKER_EPOCH)).ok()?;
     text.trim().parse().ok().and_then(BrokerEpoch::new)
 }
 

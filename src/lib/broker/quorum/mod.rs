@@ -37,7 +37,8 @@ use tokio::time::Instant;
 
 use crate::controller::BrokerLife;
 use crate::os::FolderDisk;
-use crate::raft::{LOG_FILE, Quorum, QuorumConfig, RaftError, Status};
+use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
+use crate::types::files::{QUORUM, QUORUM_LOG};
 use crate::types::{BrokerEpoch, BrokerId, Uuid, limits};
 
 use super::node::Node;
@@ -48,8 +49,6 @@ use applier::{Applier, ApplierInbox};
 use driver::{Driver, DriverInbox, DriverQueue, TICK};
 use roles::Roles;
 
-/// The folder of the quorum's files in the data folder.
-const FOLDER: &str = "klog-quorum";
 /// What is said of a node a part of which panicked; the panic itself has said where.
 pub(super) const PANICKED: &str = "a part of it panicked, as told above";
 /// How many heartbeats of the quorum's leader may be lost before it is taken for gone.
@@ -59,7 +58,7 @@ const HEARTBEAT_TICKS_MAX: u32 = 25;
 
 /// Whether the data folder holds this node's part of the metadata log.
 pub fn has_log(data: &Path) -> bool {
-    std::fs::metadata(data.join(FOLDER).join(LOG_FILE)).is_ok_and(|log| 0 < log.len())
+    std::fs::metadata(data.join(QUORUM).join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
 }
 
 /// The ways into this node's part of the quorum.
@@ -94,7 +93,7 @@ pub struct Parts {
 impl QuorumHandle {
     /// Opens the quorum's files. Nothing runs yet.
     pub fn open(config: &ServerConfig, incarnation: Uuid, election_ms: u64, data: &Path) -> Result<(QuorumHandle, Parts), StartError> {
-        let disk = FolderDisk::open(&data.join(FOLDER)).map_err(|error| RaftError::Io { error })?;
+        let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
         let voters = match &config.cluster {
             Some(cluster) => cluster.voters.keys().copied().collect(),
             None => BTreeSet::from([config.node_id]),
@@ -112,7 +111,7 @@ impl QuorumHandle {
         };
         let quorum = Quorum::open(disk, quorum).map_err(|error| match error {
             RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog => {
-                StartError::DamagedQuorum { folder: data.join(FOLDER), error, has_others: config.has_other_voters() }
+                StartError::DamagedQuorum { folder: data.join(QUORUM), error, has_others: config.has_other_voters() }
             }
             other => other.into(),
         })?;

@@ -4,8 +4,8 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::super::spare::SPARE_FILE;
 use super::*;
+use crate::types::files::SPARE;
 
 const SEGMENT_BYTES: u64 = 80_000_000;
 const A_MINUTE_LATER: WallMs = WallMs(NOW.0 + 60_000);
@@ -36,7 +36,7 @@ fn tail(log: &Log) -> u64 {
 
 fn has_spare(folder: &TempDir) -> bool {
     let mut files = fs::read_dir(folder.path().join("t-0")).expect("a folder");
-    files.any(|file| file.expect("a file").file_name().to_string_lossy().starts_with(SPARE_FILE))
+    files.any(|file| file.expect("a file").file_name().to_string_lossy().starts_with(SPARE))
 }
 
 fn keep_house(log: &mut Log, now: WallMs) {
@@ -94,7 +94,7 @@ fn a_roll_needs_no_spare_that_is_late_or_gone() {
         let mut job = log.spare_job(NOW);
         if !is_late {
             job.take().expect("it is full soon").run();
-            fs::remove_file(log.folder.join(SPARE_FILE)).expect("removes");
+            fs::remove_file(log.folder.join(SPARE)).expect("removes");
         }
         append_megabytes(&mut log, 10);
         job.into_iter().for_each(SpareJob::run);
