@@ -84,6 +84,11 @@ pub fn assignment(matches: &ArgMatches) -> Result<Vec<Vec<BrokerId>>, Failure> {
     })
 }
 
+/// What stands between the commas of a list, without blanks.
+pub fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
 /// `key=value`.
 pub fn setting(text: &str) -> Result<(&str, &str), Failure> {
     text.split_once('=').ok_or_else(|| Failure::usage(format!("'{text}' is not KEY=VALUE")))

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource, Topics};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource, Topics, with_port};
 use klog::cluster::{self, ClusterError};
 use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
@@ -349,7 +349,8 @@ pub fn servers(servers: &str, source: &str) -> Result<ClientConfig, Failure> {
     // Two colons and more are an IPv6 address.
     let no_port = |server: &&String| {
         let server = without_protocol(server);
-        server.is_empty() || server.split_once(':').is_some_and(|(_, port)| !port.contains(':') && port.parse::<u16>().is_err())
+        let behind_host = server.rsplit_once(']').map_or(server, |(_, behind)| behind);
+        server.is_empty() || behind_host.split_once(':').is_some_and(|(_, port)| !port.contains(':') && port.parse::<u16>().is_err())
     };
     match config.bootstrap_servers.iter().find(no_port) {
         Some(server) => Err(Failure::usage(format!("{source}: '{server}' is not HOST:PORT"))),
@@ -398,13 +399,7 @@ fn of_others(named: Named, picked: Option<Picked<'_>>) -> Chosen<'_> {
 
 /// Whether all of these brokers are the profile's. The protocol before an address says nothing of who is there.
 pub fn is_of(brokers: &str, profile: &Profile) -> bool {
-    let addresses = |brokers: &str| {
-        let address = |server: String| {
-            let server = without_protocol(&server);
-            if server.contains(':') { server.to_owned() } else { format!("{server}:9092") }
-        };
-        ClientConfig::new(brokers).bootstrap_servers.into_iter().map(address).collect::<Vec<_>>()
-    };
+    let addresses = |brokers: &str| ClientConfig::new(brokers).bootstrap_servers.iter().map(|server| with_port(server)).collect::<Vec<_>>();
     let its = addresses(&profile.brokers);
     addresses(brokers).iter().all(|address| its.contains(address))
 }

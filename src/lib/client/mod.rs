@@ -564,7 +564,7 @@ pub(crate) fn backoff(first: Duration, max: Duration, attempt: u32) -> Duration 
 
 /// A server of `bootstrap.servers` with Kafka's port where it names none. The protocol before it, as services show it, is passed over:
 /// [`ClientConfig::new`] has seen that.
-fn with_port(server: &str) -> String {
+pub fn with_port(server: &str) -> String {
     let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
     let has_port = server
         .rsplit_once(':')

@@ -358,7 +358,7 @@ fn offset_reset(text: &str) -> Option<OffsetReset> {
         "latest" | "largest" | "end" => OffsetReset::Latest,
         "none" | "error" => OffsetReset::None,
         _ => {
-            let span: jiff::Span = text.strip_prefix("by_duration:")?.parse().ok()?;
+            let span: jiff::Span = text.strip_prefix("by_duration:").filter(|span| !span.contains(','))?.parse().ok()?;
             let days = jiff::SpanRelativeTo::days_are_24_hours();
             OffsetReset::ByDuration(span.to_duration(days).ok()?.try_into().ok()?)
         }

@@ -1,4 +1,5 @@
-//! `cluster.yaml`: what a local cluster is to be made of. Owns where in the file something is wrong; must never know how it is started.
+//! `cluster.yaml`: what a local cluster is to be made of; and `topics.yaml`, which is its last part alone. Owns where in the file
+//! something is wrong; must never know how it is started.
 //!
 //! ```yaml
 //! name: dev
@@ -10,7 +11,7 @@
 //!   orders: {partitions: 6, replicas: 3, configs: {retention.ms: 86400000}}
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -42,7 +43,7 @@ pub struct Description {
     #[serde(default, deserialize_with = "broker_keys")]
     pub settings: BTreeMap<String, String>,
     /// Topics to make.
-    #[serde(default, deserialize_with = "topics")]
+    #[serde(default, deserialize_with = "topics::<_, true>")]
     pub topics: Vec<Topic>,
 }
 
@@ -179,6 +180,102 @@ impl<'de> Visitor<'de> for NodesVisitor {
     }
 }
 
+fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+    deserializer.deserialize_map(KeysVisitor { scope: Some(Scope::Broker) })
+}
+
+/// Settings that are checked one by one, so that the error has the line of the one that is wrong.
+struct KeysVisitor {
+    /// None where they are for brokers that may know others than klog does.
+    scope: Option<Scope>,
+}
+
+impl<'de> Visitor<'de> for KeysVisitor {
+    type Value = BTreeMap<String, String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a mapping of settings, such as {num.partitions: 3}")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut settings = BTreeMap::new();
+        while let Some(name) = map.next_key_seed(Name(|name: &str| once(name, settings.contains_key(name))))? {
+            let checked = |text: &str| match self.scope.map(|scope| config::check(scope, &name, text)) {
+                Some(Err(error)) => Err(error.to_string()),
+                Some(Ok(_)) | None => Ok(text.to_owned()),
+            };
+            let value = map.next_value_seed(Parsed(checked))?;
+            settings.insert(name, value);
+        }
+        Ok(settings)
+    }
+}
+
+/// Of two of one name, the first would be lost without a word.
+fn once(name: &str, is_there: bool) -> Result<String, String> {
+    if is_there { Err(format!("'{name}' stands here twice")) } else { Ok(name.to_owned()) }
+}
+
+/// The topics of a file that has nothing but `topics:`, as a description has them. They are for any brokers, so their settings are not checked.
+/// The error says what is wrong, and in which line.
+pub fn declared_topics(text: &str) -> Result<Vec<Topic>, String> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Declared {
+        #[serde(deserialize_with = "topics::<_, false>")]
+        topics: Vec<Topic>,
+    }
+    serde_yaml::from_str(text).map(|Declared { topics }| topics).map_err(|error| config::yaml::problem(text, &error))
+}
+
+fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
+    deserializer.deserialize_map(TopicsVisitor::<IS_FOR_KLOG>)
+}
+
+struct TopicsVisitor<const IS_FOR_KLOG: bool>;
+
+impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
+    type Value = Vec<Topic>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a mapping of topics, such as {orders: {partitions: 6, replicas: 3}}")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut topics, mut names) = (Vec::new(), BTreeSet::new());
+        let mut name_of = |name: &str| once(name, !names.insert(TopicName::new(name).map_err(|error| error.to_string())?));
+        while let Some(name) = map.next_key_seed(Name(&mut name_of))? {
+            let DescribedTopic { partitions, replicas, configs } =
+                map.next_value::<Option<DescribedTopic<IS_FOR_KLOG>>>()?.unwrap_or_default();
+            topics.push(Topic { name, partitions, replicas, configs });
+        }
+        Ok(topics)
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DescribedTopic<const IS_FOR_KLOG: bool> {
+    #[serde(default, deserialize_with = "at_least_one")]
+    partitions: Option<i32>,
+    #[serde(default, deserialize_with = "at_least_one")]
+    replicas: Option<i16>,
+    #[serde(default, deserialize_with = "topic_keys::<_, IS_FOR_KLOG>")]
+    configs: BTreeMap<String, String>,
+}
+
+fn topic_keys<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+    deserializer.deserialize_map(KeysVisitor { scope: IS_FOR_KLOG.then_some(Scope::Topic) })
+}
+
+fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    let count = |text: &str| {
+        let fits = text.parse().ok().filter(|count| T::from(1) <= *count);
+        fits.map(Some).ok_or_else(|| format!("'{text}' is no count: there is at least 1"))
+    };
+    Parsed(count).deserialize(deserializer)
+}
+
 /// One value of YAML, whose text is read by a function: what that refuses has the value's line, as any mistake inside of a visitor.
 struct Parsed<F>(F);
 
@@ -218,84 +315,15 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Parsed<F> {
     }
 }
 
-fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    deserializer.deserialize_map(KeysVisitor { scope: Scope::Broker })
-}
+/// The same for a name, which is taken as it is written: `1.50` is no number there.
+struct Name<F>(F);
 
-fn topic_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    deserializer.deserialize_map(KeysVisitor { scope: Scope::Topic })
-}
+impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Name<F> {
+    type Value = T;
 
-/// Settings that are checked one by one, so that the error has the line of the one that is wrong.
-struct KeysVisitor {
-    scope: Scope,
-}
-
-impl<'de> Visitor<'de> for KeysVisitor {
-    type Value = BTreeMap<String, String>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of settings, such as {num.partitions: 3}")
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
+        deserializer.deserialize_str(Parsed(self.0))
     }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let mut settings = BTreeMap::new();
-        while let Some(name) = map.next_key::<String>()? {
-            let checked = |text: &str| match config::check(self.scope, &name, text) {
-                Ok(_) => Ok(text.to_owned()),
-                Err(error) => Err(error.to_string()),
-            };
-            let value = map.next_value_seed(Parsed(checked))?;
-            settings.insert(name, value);
-        }
-        Ok(settings)
-    }
-}
-
-fn topics<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
-    deserializer.deserialize_map(TopicsVisitor)
-}
-
-struct TopicsVisitor;
-
-impl<'de> Visitor<'de> for TopicsVisitor {
-    type Value = Vec<Topic>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of topics, such as {orders: {partitions: 6, replicas: 3}}")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let mut topics: Vec<Topic> = Vec::new();
-        let name_of = |text: &str| TopicName::new(text).map(|name| name.as_str().to_owned()).map_err(|error| error.to_string());
-        while let Some(name) = map.next_key_seed(Parsed(name_of))? {
-            let described = map.next_value::<Option<DescribedTopic>>()?.unwrap_or_default();
-            if topics.iter().any(|topic| topic.name == name) {
-                return Err(A::Error::custom(format!("topic {name} stands there twice")));
-            }
-            topics.push(Topic { name, partitions: described.partitions, replicas: described.replicas, configs: described.configs });
-        }
-        Ok(topics)
-    }
-}
-
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DescribedTopic {
-    #[serde(default, deserialize_with = "at_least_one")]
-    partitions: Option<i32>,
-    #[serde(default, deserialize_with = "at_least_one")]
-    replicas: Option<i16>,
-    #[serde(default, deserialize_with = "topic_keys")]
-    configs: BTreeMap<String, String>,
-}
-
-fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(deserializer: D) -> Result<Option<T>, D::Error> {
-    let count = |text: &str| {
-        let fits = text.parse().ok().filter(|count| T::from(1) <= *count);
-        fits.map(Some).ok_or_else(|| format!("'{text}' is no count: there is at least 1"))
-    };
-    Parsed(count).deserialize(deserializer)
 }
 
 #[cfg(test)]
@@ -342,6 +370,29 @@ mod tests {
             assert!(error.contains(words), "{text:?}: {error}");
             // A list as a whole has no line of its own.
             assert!(error.contains("line") || words == "two nodes 1" || text.starts_with("- "), "{text:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn topics_alone_are_for_any_brokers() {
+        let read = declared_topics("topics:\n  1.50:\n    replicas: 3\n    configs:\n      of.others: 1000\n  b: {}\n").unwrap();
+        let configs = BTreeMap::from([("of.others".to_owned(), "1000".to_owned())]);
+        assert_eq!(read[0], Topic { name: "1.50".to_owned(), partitions: None, replicas: Some(3), configs });
+        assert_eq!((read.len(), declared_topics("topics:\n")), (2, Ok(Vec::new())));
+        for (text, line, told) in [
+            ("topics:\n  a:\n    partition: 6\n", "line 3", "unknown field `partition`"),
+            ("topics:\n  a:\n    replicas: 1\n    partitions: -2\n", "line 4", "at least 1"),
+            ("topics:\n  a:\n    partitions: six\n", "line 3", "no count"),
+            ("topics:\n  a: {}\n  'b c': {}\n", "line 3", "b c"),
+            ("topics:\n  a: {}\n  a: {}\n", "line 3", "twice"),
+            ("topics:\n  a:\n    configs:\n      x: 1\n      x: 2\n", "line 5", "twice"),
+            ("topics:\n  a:\n    configs:\n      x: [1]\n", "line 4", "one value"),
+            ("topic:\n  a: {}\n", "line 1", "unknown field `topic`"),
+            ("topics:\n\ta\n", "line 2", ""),
+            ("sasl.password=s3cret\n", "line 1", "found a text"),
+        ] {
+            let error = declared_topics(text).unwrap_err();
+            assert!(error.contains(line) && error.contains(told) && !error.contains("s3cret"), "{text:?}: {error}");
         }
     }
 

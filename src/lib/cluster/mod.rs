@@ -32,7 +32,7 @@ use rustix::process::Signal;
 
 pub use command::{Ended, run};
 pub use data::has_quorum;
-pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, numbered};
+pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered};
 pub use drain::{Begun, Move};
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;

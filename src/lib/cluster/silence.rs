@@ -25,7 +25,7 @@ impl Cluster {
     pub async fn let_clients_go(&self, id: BrokerId) -> Result<bool, ClusterError> {
         let node = self.state.node(id)?;
         let process = node.alive().cloned().ok_or_else(|| ClusterError::WrongState { id, is: node.state() })?;
-        if !others_can_elect(&self.state, id) || !self.replaced(id).await {
+        if !others_can_elect(&self.state) || !self.replaced(id).await {
             return Ok(false);
         }
         let failed = |source| ClusterError::Io { path: format!("the sockets of process {}", process.pid).into(), source };
@@ -49,10 +49,9 @@ impl Cluster {
     }
 }
 
-fn others_can_elect(state: &ClusterState, id: BrokerId) -> bool {
-    let voters = state.nodes.iter().filter(|node| node.voter);
-    let left = voters.clone().filter(|node| node.id() != id && node.state() == State::Running);
-    voters.count() < 2 * left.count()
+/// The node that stands still does not run, so it is part of no majority.
+fn others_can_elect(state: &ClusterState) -> bool {
+    state.nodes.iter().any(|node| node.voter && node.state() == State::Running && state.reaches_majority(node.id()))
 }
 
 async fn does_without(other: &str, id: BrokerId) -> Option<bool> {

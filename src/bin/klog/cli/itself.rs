@@ -42,7 +42,8 @@ pub fn man(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes the links. One that is there already and leads here is left alone, one that leads nowhere is replaced; anything else of that name is not touched.
+/// Makes the links. One that is there already and leads here is left alone, one that leads nowhere is replaced; anything else of that
+/// name is not touched.
 pub fn links(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let folder = Path::new(text(matches, "folder").unwrap_or_default());
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;

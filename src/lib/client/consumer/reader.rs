@@ -484,7 +484,9 @@ impl Reader {
         match code {
             ErrorCode::None if 0 <= answer.diverging_epoch.epoch => self.on_diverged(&tp, asked, answer.diverging_epoch.end_offset),
             ErrorCode::None => {
-                BrokerId::new(answer.preferred_read_replica).inspect(|follower| self.near.name(tp.clone(), *follower, Instant::now()));
+                if let Some(follower) = BrokerId::new(answer.preferred_read_replica) {
+                    self.near.name(tp.clone(), follower, Instant::now());
+                }
                 return self.on_records(&tp, asked, answer);
             }
             // It may be the epoch that the leader does not know, which no checksum covers: the offset alone decides.

@@ -37,7 +37,7 @@ pub fn partition(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 }
 
 fn side(matches: &ArgMatches, name: &str) -> Result<Vec<BrokerId>, Failure> {
-    text(matches, name).unwrap_or_default().split(',').map(node_id).collect()
+    text(matches, name).unwrap_or_default().split(',').map(str::trim).map(node_id).collect()
 }
 
 /// Lets what a node sends wait.

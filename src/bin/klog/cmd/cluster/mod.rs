@@ -119,7 +119,7 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
     }
     let nodes_count = || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
     if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {
-        talk.warn("advertised.listeners is the same for all nodes, so clients find one at most: the file of klog cluster up -f has settings for each");
+        talk.warn("advertised.listeners is the same for all nodes, so clients find one at most: klog cluster up -f sets it for each");
     }
 }
 

@@ -11,7 +11,7 @@ use super::{failure, home, runtime};
 use crate::exit::cluster::NO_CONTROLLER;
 use crate::exit::{FAILED, Silent};
 use crate::output::{Talk, is_abandoned};
-use crate::report::{list_of, or_dash, size_of};
+use crate::report::{count_of, list_of, or_dash, size_of};
 
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
@@ -58,8 +58,8 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
     talk.table(&HEADERS[..shown], &rows)?;
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} of them have no leader") };
-        let (name, brokers) = (&status.name, &status.brokers);
-        talk.note(format!("cluster '{name}' at {brokers}: {all_count} partitions, {short_count} of them lack a replica{offline}"));
+        let (name, brokers, all) = (&status.name, &status.brokers, count_of(all_count as u64, "partition"));
+        talk.note(format!("cluster '{name}' at {brokers}: {all}, {short_count} of them lack a replica{offline}"));
         let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
         if !status.nodes.iter().any(leads) {
             talk.warn(format!("there is no controller, so nothing can be changed: {NO_CONTROLLER}"));

@@ -5,6 +5,7 @@ use klog::broker::security_protocol;
 use klog::config::Settings;
 
 use crate::exit::Failure;
+use crate::flags::items;
 
 /// The name of Kafka's listener where `listeners` is not set.
 const UNNAMED: &str = "PLAINTEXT";
@@ -92,10 +93,6 @@ pub fn controllers(set: &Settings) -> impl Iterator<Item = &str> {
 
 fn items_of<'a>(set: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     items(set.get(key).map_or("", String::as_str))
-}
-
-fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// The one thing in a list.

@@ -1,7 +1,5 @@
 //! `klog topic apply`: topics become what a file says. The plan is shown first, and nothing is done that is so already.
 
-mod file;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::sync::Arc;
@@ -11,17 +9,20 @@ use clap::ArgMatches;
 use klog::client::{
     AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic, TopicInfo, Topics,
 };
-use klog::types::TopicName;
+use klog::cluster::{Topic, declared_topics};
+use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::topic::config::keeps_less;
+use crate::cmd::topic::config::{is_same, keeps_less};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of};
 use crate::session::Session;
-use file::{Declared, TopicsFile};
+
+/// Which topics there shall be. What is not said of one is the cluster's to choose, and left as it is.
+type Declared = BTreeMap<TopicName, Topic>;
 
 /// One step from what is to what shall be.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,12 +66,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let prune = matches.get_flag("prune");
     let dry = talk.dry;
     // As it is left by a program that was to write it, and found nothing.
-    if prune && declared.topics.is_empty() {
+    if prune && declared.is_empty() {
         let failure = Failure::usage("no topic is declared, so --prune would delete all that there are");
         return Err(failure.hint("klog topic delete -r '.*' does that").into());
     }
     let session = Session::open_current(matches, talk)?;
-    let cluster = match declared.topics.values().any(|topic| topic.replicas.is_some()) {
+    let cluster = match declared.values().any(|topic| topic.replicas.is_some()) {
         true => Arc::new(session.wait(session.client.admin().after_reassignments())?.0),
         false => session.wait(session.client.metadata(Topics::All))?,
     };
@@ -112,8 +113,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 }
 
 /// In what these topics are not as described, a line for each step that it would take.
-pub async fn differences(client: &Client, described: &[klog::cluster::Topic]) -> anyhow::Result<Vec<String>> {
-    let declared = TopicsFile::of(described)?;
+pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result<Vec<String>> {
+    let declared = by_name(described)?;
     let cluster = client.metadata(Topics::All).await?;
     let configs = configs(client, &cluster, &declared).await?;
     let line = |step: &Step| match step.words() {
@@ -124,20 +125,24 @@ pub async fn differences(client: &Client, described: &[klog::cluster::Topic]) ->
     Ok(plan(&declared, &cluster, &configs, false).iter().filter(|step| !matches!(step, Step::Create(_))).map(line).collect())
 }
 
-fn read(path: &str) -> anyhow::Result<TopicsFile> {
+fn read(path: &str) -> anyhow::Result<Declared> {
     let mut bytes = Vec::new();
     let text = match path {
         "-" => std::io::stdin().read_to_end(&mut bytes).and_then(|_| klog::config::text::decode(&bytes)),
         path => klog::config::text::read(path),
     }
     .with_context(|| path.to_owned())?;
-    TopicsFile::parse(&text).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure }.into())
+    Ok(by_name(&declared_topics(&text).map_err(|problem| Failure::usage(format!("{path}: {problem}")))?)?)
+}
+
+fn by_name(topics: &[Topic]) -> Result<Declared, TopicNameError> {
+    topics.iter().map(|topic| Ok((TopicName::new(&topic.name)?, topic.clone()))).collect()
 }
 
 /// The settings of every declared topic that is there.
-async fn configs(client: &Client, cluster: &Cluster, declared: &TopicsFile) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
-    let there = declared.topics.keys().filter(|name| cluster.topics.contains_key(&name.0));
-    let resources: Vec<ConfigResource> = there.map(|name| ConfigResource::topic(name.0.as_str())).collect();
+async fn configs(client: &Client, cluster: &Cluster, declared: &Declared) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
+    let there = declared.keys().filter(|name| cluster.topics.contains_key(*name));
+    let resources: Vec<ConfigResource> = there.map(|name| ConfigResource::topic(name.as_str())).collect();
     let mut configs = BTreeMap::new();
     for (resource, entries) in client.admin().describe_configs(&resources, false).await? {
         configs.insert(resource.name, entries?);
@@ -146,37 +151,36 @@ async fn configs(client: &Client, cluster: &Cluster, declared: &TopicsFile) -> a
 }
 
 /// What differs, in the order in which it is done: nothing is deleted before everything else was done.
-fn plan(declared: &TopicsFile, cluster: &Cluster, configs: &BTreeMap<String, Vec<ConfigEntry>>, prune: bool) -> Vec<Step> {
+fn plan(declared: &Declared, cluster: &Cluster, configs: &BTreeMap<String, Vec<ConfigEntry>>, prune: bool) -> Vec<Step> {
     let mut steps = Vec::new();
-    for (name, wanted) in &declared.topics {
-        match cluster.topics.get(&name.0) {
-            None => steps.push(Step::Create(new_topic(&name.0, wanted))),
+    for (name, wanted) in declared {
+        match cluster.topics.get(name) {
+            None => steps.push(Step::Create(new_topic(name, wanted))),
             Some(topic) => {
                 steps.extend(partitions_step(topic, wanted));
-                steps.extend(config_steps(&name.0, wanted, configs.get(name.0.as_str()).map_or(&[], Vec::as_slice), prune));
+                steps.extend(config_steps(name, wanted, configs.get(name.as_str()).map_or(&[], Vec::as_slice), prune));
                 steps.extend(replicas_step(cluster, topic, wanted));
             }
         }
     }
     if prune {
-        let extra = cluster.topics.values().filter(|topic| !topic.internal && !declared.topics.keys().any(|name| name.0 == topic.name));
+        let extra = cluster.topics.values().filter(|topic| !topic.internal && !declared.contains_key(&topic.name));
         steps.extend(extra.map(|topic| Step::Delete { topic: topic.name.clone() }));
     }
     steps
 }
 
-fn new_topic(name: &TopicName, wanted: &Declared) -> NewTopic {
+fn new_topic(name: &TopicName, wanted: &Topic) -> NewTopic {
     NewTopic {
         name: name.to_string(),
         partitions: wanted.partitions,
-        // A number that no cluster has is for the broker to refuse.
-        replicas: wanted.replicas.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX)),
-        configs: wanted.configs.iter().map(|(name, value)| (name.clone(), value.0.clone())).collect(),
+        replicas: wanted.replicas,
+        configs: wanted.configs.clone(),
         ..NewTopic::default()
     }
 }
 
-fn partitions_step(topic: &TopicInfo, wanted: &Declared) -> Option<Step> {
+fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let from = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let to = wanted.partitions.filter(|to| *to != from)?;
     let topic = topic.name.clone();
@@ -189,7 +193,7 @@ fn partitions_step(topic: &TopicInfo, wanted: &Declared) -> Option<Step> {
     })
 }
 
-fn replicas_step(cluster: &Cluster, topic: &TopicInfo, wanted: &Declared) -> Option<Step> {
+fn replicas_step(cluster: &Cluster, topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let to = usize::try_from(wanted.replicas?).ok()?;
     let from = topic.partitions.iter().map(|partition| partition.replicas.len()).find(|from| *from != to)?;
     let name = topic.name.clone();
@@ -199,15 +203,15 @@ fn replicas_step(cluster: &Cluster, topic: &TopicInfo, wanted: &Declared) -> Opt
     })
 }
 
-fn config_steps(topic: &TopicName, wanted: &Declared, entries: &[ConfigEntry], prune: bool) -> Vec<Step> {
+fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prune: bool) -> Vec<Step> {
     let mut steps = Vec::new();
     for (name, value) in &wanted.configs {
         let entry = entries.iter().find(|entry| entry.name == *name);
         let now = entry.and_then(|entry| entry.value.clone());
-        // What a topic only inherits changes with the brokers' settings. They leave out the blanks in a list.
+        // What a topic only inherits changes with the brokers' settings.
         let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
-        if !is_own || !now.as_ref().is_some_and(|now| now.split(',').map(str::trim).eq(value.0.split(',').map(str::trim))) {
-            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.0.clone() });
+        if !is_own || !now.as_ref().is_some_and(|now| is_same(name, now, value)) {
+            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone() });
         }
     }
     let own = entries.iter().filter(|entry| entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name));

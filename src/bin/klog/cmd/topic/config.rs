@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
+use klog::config::Scope;
 use serde_json::json;
 
 use super::SHOWN_WITHIN;
 use super::describe::{config_json, source_of, value_of};
 use crate::exit::Failure;
-use crate::flags::{setting, text, texts};
+use crate::flags::{items, setting, text, texts};
 use crate::output::Talk;
 use crate::report::Report;
 use crate::session::Session;
@@ -107,12 +108,18 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
 }
 
+/// Whether two texts are one value of a topic's setting: brokers write lists without blanks, and `false` in small letters.
+pub fn is_same(name: &str, one: &str, other: &str) -> bool {
+    let value = |text| klog::config::check(Scope::Topic, name, text).ok();
+    items(one).eq(items(other)) || value(one).is_some_and(|one| Some(one) == value(other))
+}
+
 /// Whether a setting has a topic delete records that it would keep with the other value.
 pub fn keeps_less(name: &str, value: &str, other: &str) -> bool {
     // Below 0 there is no limit.
     let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
     match name {
-        "cleanup.policy" => value.split(',').any(|policy| !other.contains(policy.trim())),
+        "cleanup.policy" => items(value).any(|policy| !other.contains(policy)),
         _ => DELETING.contains(&name) && limit(value) < limit(other),
     }
 }
@@ -150,14 +157,13 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
 
 /// The value that a setting would have; `None` where the broker does not say which one it falls back on.
 fn changed(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
-    let items = |list: &str| list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect::<Vec<_>>();
-    let mut list = items(entry.value.as_deref().unwrap_or_default());
+    let mut list: Vec<&str> = items(entry.value.as_deref().unwrap_or_default()).collect();
     match op {
         AlterOp::Set(value) => return Some(value.clone()),
         AlterOp::Delete if entry.source != ConfigSource::Topic => return entry.value.clone(),
         AlterOp::Delete => return inherited(entry),
-        AlterOp::Append(more) => list.extend(items(more).into_iter().filter(|item| !list.contains(item)).collect::<Vec<_>>()),
-        AlterOp::Subtract(less) => list.retain(|item| !items(less).contains(item)),
+        AlterOp::Append(more) => list.extend(items(more).filter(|item| !list.contains(item)).collect::<Vec<_>>()),
+        AlterOp::Subtract(less) => list.retain(|item| !items(less).any(|gone| gone == *item)),
     }
     Some(list.join(","))
 }
@@ -173,18 +179,27 @@ fn inherited(entry: &ConfigEntry) -> Option<String> {
 fn is_known(change: &AlterConfig, entries: &[ConfigEntry]) -> bool {
     let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else { return true };
     let now = entry.value.as_deref().unwrap_or_default();
-    let has = |item: &str| now.split(',').any(|there| there.trim() == item.trim());
+    let has = |item: &str| items(now).any(|there| there == item);
     match &change.op {
-        AlterOp::Set(value) => now == value,
+        AlterOp::Set(value) => is_same(&change.name, now, value),
         AlterOp::Delete => entry.source != ConfigSource::Topic,
-        AlterOp::Append(items) => items.split(',').all(has),
-        AlterOp::Subtract(items) => !items.split(',').any(has),
+        AlterOp::Append(more) => items(more).all(has),
+        AlterOp::Subtract(less) => !items(less).any(has),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_is_the_same_however_it_is_written() {
+        for (name, one, other) in
+            [("preallocate", "False", "false"), ("cleanup.policy", "compact, delete", "compact,delete"), ("x", "a", " a")]
+        {
+            assert!(is_same(name, one, other) && !is_same(name, one, "true"), "{name}");
+        }
+    }
 
     #[test]
     fn what_keeps_less() {
