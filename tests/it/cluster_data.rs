@@ -204,5 +204,7 @@ fn settings_that_a_file_takes_back_are_named() {
     let up = place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
     assert!(up.stderr.contains("taken back: log.retention.ms"), "{up:?}");
     place.cluster(&format!("status -b {}", up.stdout.trim())).good();
-    place.cluster("down -b 127.0.0.1:1").bad(2, &["which -b does not choose"]);
+    // An empty variable names no cluster either.
+    let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", "").output().unwrap();
+    Did::of(&down).bad(2, &["which -b does not choose"]);
 }

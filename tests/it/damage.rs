@@ -185,6 +185,13 @@ fn a_wrong_time_index_deletes_no_records() {
     keys_are(&data.start(&[]), "start", "12345");
 }
 
+#[test]
+fn the_first_look_for_old_records_need_not_wait_for_its_interval() {
+    let data = Data::after(|node| drop(ok(node, &["produce", "t", "--timestamp", "1000"], b"goes\n")));
+    let node = data.start(&["log.retention.check.interval.ms=3600000", "log.initial.task.delay.ms=0"]);
+    until("retention has had its turn", LONG, || ok(&node, &["consume", "t", "-e"], b"").is_empty().then_some(()));
+}
+
 /// Topic `t` with the keys `a`, `b` and `c`, each in a transaction of its own, of which the second is aborted.
 fn with_transactions() -> Data {
     Data::after(|node| {

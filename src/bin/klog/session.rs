@@ -478,4 +478,10 @@ mod tests {
         let refused = choose(None, Some("a:1"), typed).unwrap_err();
         assert!(refused.to_string().contains("KLOG_BROKERS names other brokers, a:1"), "{refused}");
     }
+
+    #[test]
+    fn brokers_are_a_profiles_with_or_without_their_port() {
+        let profile = Profile { brokers: "[::1]:9092,h:9092".to_owned(), ..Profile::default() };
+        assert_eq!(["[::1]", "h", "[::1]:1"].map(|brokers| is_of(brokers, &profile)), [true, true, false]);
+    }
 }

@@ -44,19 +44,20 @@ pub fn program() -> anyhow::Result<PathBuf> {
 /// The cluster that is meant.
 fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let name = name(matches)?;
+    let picked = pick(name);
     let by_file = [("profile", "--profile"), ("properties", "-F")].into_iter().find(|(id, _)| text(matches, id).is_some());
     let typed = crate::session::typed_brokers(matches);
     let are_its_own = |(brokers, _): (&str, &str)| {
-        let state = Home::pick(None).ok().and_then(|home| home.read().ok()?);
+        let state = picked.as_ref().ok().and_then(|home| home.read().ok()?);
         state.is_some_and(|state| brokers.split(',').all(|broker| state.nodes.iter().any(|node| node.address() == broker)))
     };
-    let is_chosen = || name.is_some() || std::env::var_os(klog::cluster::VARIABLE).is_some() || typed.is_some_and(are_its_own);
+    let is_named = name.is_some() || std::env::var_os(klog::cluster::VARIABLE).is_some_and(|name| !name.is_empty());
     // They say which cluster is meant to all other verbs.
-    if let Some((_, flag)) = typed.or(by_file).filter(|_| !is_chosen()) {
+    if let Some((_, flag)) = typed.or(by_file).filter(|_| !is_named && !typed.is_some_and(are_its_own)) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
-    pick(name)
+    picked
 }
 
 /// The same for the name that was typed, if any.
