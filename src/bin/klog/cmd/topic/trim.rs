@@ -39,7 +39,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false
         });
     }
-    if let Edge::Time(_) = edge {
+    if matches!(edge, Edge::Time(_)) && targets.iter().any(|(tp, to)| ends.of(tp).is_some_and(|(start, end)| start < end && end == *to)) {
         // No record reaches the time either where none has a time at all, and those may be of today.
         let first_timed = BTreeMap::from_iter(place::resolve(&session, Edge::Time(0), &ends)?);
         targets.retain(|(tp, _)| {
