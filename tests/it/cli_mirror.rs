@@ -682,6 +682,10 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     ok(&from, &["topic", "create", "archive", "empty", "-c", "retention.ms=3600000", "-c", "cleanup.policy=compact"], b"");
     ok(&to, &["topic", "create", "archive", "empty", "-c", "retention.ms=-1"], b"");
     ok(&to, &["produce", "archive"], b"old\n");
+    ok(&from, &["topic", "create", "later", "unset", "-c", "retention.ms=-1"], b"");
+    ok(&from, &["topic", "create", "week", "-c", "retention.ms=3600000"], b"");
+    ok(&to, &["topic", "create", "later", "unset", "-c", "retention.ms=-1"], b"");
+    ["later", "unset", "week"].into_iter().for_each(|topic| drop(ok(&to, &["produce", topic], b"old\n")));
     let mut mirror = Follower::start(from.address(), &to);
     assert!(mirror.says.any(|line| line.contains("'archive' stays at retention.ms=-1")));
     let shown = |topic: &str, expected: &str| {
@@ -699,6 +703,23 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     shown("empty", "compact 3600000 604800000");
     ok(&from, &["topic", "config", "set", "archive", "retention.ms=7200000", "segment.ms=7000"], b"");
     shown("archive", "delete -1 7000");
+    // What the source does only later counts the same, and what keeps more is followed.
+    ok(&from, &["topic", "config", "set", "later", "retention.ms=7200000", "segment.ms=7000"], b"");
+    shown("later", "delete -1 7000");
+    ok(&from, &["topic", "config", "unset", "unset", "retention.ms"], b"");
+    assert!(mirror.says.any(|line| line.contains("'unset' stays at retention.ms=-1")));
+    ok(&from, &["topic", "config", "set", "week", "retention.ms=-1"], b"");
+    shown("week", "delete -1 604800000");
+}
+
+/// Left at `delete`, it would lose in a week what the source keeps for good.
+#[test]
+fn a_target_whose_records_expire_is_compacted_as_its_source_is() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
+    ok(&to, &["produce", "t", "-K:"], b"k:old\n");
+    ok(&from, &["mirror", from.address(), to.address()], b"");
+    check(&to, &["topic", "config", "get", "t", "cleanup.policy", "--no-headers"], "cleanup.policy\tcompact\ttopic\n");
 }
 
 #[test]

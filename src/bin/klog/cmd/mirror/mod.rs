@@ -88,7 +88,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         follows: matches.get_flag("follow"),
         settings: RefCell::default(),
         left_settings: RefCell::default(),
-        spared: RefCell::default(),
+        had_records: RefCell::default(),
         refused: RefCell::default(),
         active: RefCell::default(),
         unfitting: RefCell::default(),
@@ -160,8 +160,8 @@ struct Mirror {
     settings: RefCell<VecDeque<(TopicName, Settings)>>,
     /// The same of topics that were left, where they had any: the next topic of such a name is not to have them.
     left_settings: RefCell<BTreeMap<TopicName, Settings>>,
-    /// Settings that stay as they are in the target, which had records that it might lose by the source's.
-    spared: RefCell<BTreeMap<TopicName, BTreeSet<String>>>,
+    /// Whether a topic of the target had records when this run first saw it. It loses none by a setting of the source then.
+    had_records: RefCell<BTreeMap<TopicName, bool>>,
     /// What the target does not get, and why.
     refused: RefCell<BTreeMap<Missing, Failure>>,
     /// Groups that have members in the target, each told once.

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
-    AlterConfig, AlterOp, ClientError, Cluster, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo, try_together,
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo,
+    try_together,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 
@@ -98,7 +99,7 @@ impl Mirror {
     async fn make(&self, topic: &TopicInfo, new: &NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
         let client = &self.to.client;
         let Some(there) = there else {
-            self.spared.borrow_mut().remove(&topic.name);
+            self.had_records.borrow_mut().insert(topic.name.clone(), false);
             match self.create(new, false).await {
                 // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
                 Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
@@ -116,40 +117,47 @@ impl Mirror {
         let given = self.settings_given(&topic.name);
         let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
         self.tell_what_it_drops(&topic.name, alone).await;
-        let is_new_here = |name: &String| before.get(name) != new.configs.get(name) && !given.contains_key(name);
-        let spared = self.keeps_more(&topic.name, new.configs.iter().filter(|(name, _)| is_new_here(name))).await;
-        self.spared.borrow_mut().entry(topic.name.clone()).or_default().extend(spared);
+        let may_matter = self.follows || new.configs.keys().any(|name| DELETING.contains(&name.as_str()));
+        if may_matter && !self.had_records.borrow().contains_key(&topic.name) {
+            let is_empty = tokio::time::timeout(place::ASIDE_MAX, self.is_empty(&topic.name)).await == Ok(Some(true));
+            self.had_records.borrow_mut().insert(topic.name.clone(), !is_empty);
+        }
         Ok(self.change(&topic.name, &before, &new.configs).await?)
     }
 
-    /// Those of these settings that would have the target delete records which it has: it may be an archive, or the two clusters were
-    /// named the wrong way round. Each is told.
-    async fn keeps_more(&self, topic: &TopicName, settings: impl Iterator<Item = (&String, &String)>) -> Vec<String> {
-        let limits: BTreeMap<&String, &String> = settings.filter(|(name, _)| DELETING.contains(&name.as_str())).collect();
-        if limits.is_empty() {
-            return Vec::new();
+    /// Whether the target holds no record of it; nothing where it does not say.
+    async fn is_empty(&self, topic: &TopicName) -> Option<bool> {
+        let tps = place::ask_partitions(&self.to, topic.as_str(), None).await.ok()?;
+        let ends = Ends::ask(&self.to.client.admin(), &tps, Isolation::ReadUncommitted).await.ok()?;
+        Some(tps.iter().all(|tp| ends.of(tp).is_some_and(|(start, end)| start == end)))
+    }
+
+    /// Takes out of `changes` what would have the target delete records which it had: it may be an archive, or the two clusters were named the
+    /// wrong way round. Each is told.
+    async fn spare(&self, topic: &TopicName, changes: &mut BTreeMap<String, AlterOp>) -> Result<(), ClientError> {
+        if self.had_records.borrow().get(topic) != Some(&true) || !DELETING.iter().any(|name| changes.contains_key(*name)) {
+            return Ok(());
         }
-        let admin = self.to.client.admin();
-        let is_empty = async {
-            let tps = place::ask_partitions(&self.to, topic.as_str(), None).await.ok()?;
-            let ends = Ends::ask(&admin, &tps, Isolation::ReadUncommitted).await.ok()?;
-            Some(tps.iter().all(|tp| ends.of(tp).is_some_and(|(start, end)| start == end)))
-        };
-        if tokio::time::timeout(place::ASIDE_MAX, is_empty).await == Ok(Some(true)) {
-            return Vec::new();
-        }
-        let mut kept = Vec::new();
-        for entry in admin.configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default() {
-            let (name, target) = (entry.name, entry.value.unwrap_or_default());
-            if let Some(source) = limits.get(&name).filter(|source| keeps_less(&name, source, &target)) {
-                self.talk.warn(format!(
-                    "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}: \
-                     klog topic config set changes it"
-                ));
-                kept.push(name);
+        let (sources, targets) = (limits_of(&self.from.client, topic).await?, limits_of(&self.to.client, topic).await?);
+        for (name, target) in &targets {
+            let source = match changes.remove(name) {
+                Some(AlterOp::Set(value)) => value,
+                // What holds in the source now: the target's default may keep less than that, or than the target does.
+                Some(_) => sources.get(name).unwrap_or(target).clone(),
+                None => continue,
+            };
+            // Records that are to expire anyway are no reason to let those expire that the source keeps for good.
+            let outlasts = name == "cleanup.policy" && expires(&targets) && !source.contains("delete");
+            if outlasts || !keeps_less(name, &source, target) {
+                changes.insert(name.clone(), AlterOp::Set(source));
+                continue;
             }
+            self.talk.warn(format!(
+                "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}: \
+                 klog topic config set changes it"
+            ));
         }
-        kept
+        Ok(())
     }
 
     /// Of the settings that the target alone has. Somebody may have meant them, or an earlier run made them for an earlier topic of that name.
@@ -172,8 +180,9 @@ impl Mirror {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
-        let is_spared = |name: &String| self.spared.borrow().get(topic).is_some_and(|spared| spared.contains(name));
-        self.with_known(&set.chain(unset).filter(|(name, _)| !is_spared(name)).collect(), async |changes| {
+        let mut changes = set.chain(unset).collect();
+        self.spare(topic, &mut changes).await?;
+        self.with_known(&changes, async |changes| {
             let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
             if changes.is_empty() {
                 return Ok(());
@@ -236,4 +245,17 @@ impl Mirror {
         self.settings.replace(kept.into());
         self.left_settings.borrow_mut().extend(left.into_iter().filter(|(_, settings)| !settings.is_empty()));
     }
+}
+
+/// What holds for a topic of the settings that delete records, whoever has set it.
+async fn limits_of(client: &Client, topic: &TopicName) -> Result<Settings, ClientError> {
+    let entries = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
+    let limits = entries.into_iter().filter(|entry| DELETING.contains(&entry.name.as_str()));
+    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect())
+}
+
+/// Whether records go by their age, or by the size of the log, under these settings.
+fn expires(limits: &Settings) -> bool {
+    let has_limit = limits.iter().any(|(name, value)| name != "cleanup.policy" && keeps_less(name, value, "-1"));
+    has_limit && limits.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
 }
