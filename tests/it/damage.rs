@@ -676,6 +676,11 @@ fn a_compaction_that_kafka_left_half_done_is_told() {
     for verb in ["verify", "dump", "repair -y"] {
         data.fails(&format!("log {verb}"), "log.swap");
     }
+    // Also where it is all that the folder holds.
+    let kept = data.file(3, "log.swap");
+    let others = fs::read_dir(kept.parent().unwrap()).unwrap().map(|entry| entry.unwrap().path()).filter(|path| *path != kept);
+    others.for_each(|path| fs::remove_file(path).unwrap());
+    data.fails("log verify", "log.swap");
 }
 
 /// Up to Kafka 3.8 a follower, and compaction, note the last offset of several batches with the position of the first.

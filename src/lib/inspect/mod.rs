@@ -70,7 +70,9 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
         let entry = entry?;
         if entry.path().is_dir() && entry.file_name().to_str().is_some_and(|name| in_service(name) == name) {
             // `backup-2024` has only the name of one.
-            let is_of_log = |one: &Partition| !one.segments.is_empty() || one.folder.join(files::PARTITION_METADATA).exists();
+            let is_of_log = |one: &Partition| {
+                !one.segments.is_empty() || one.folder.join(files::PARTITION_METADATA).exists() || one.check_whole().is_err()
+            };
             found.extend(partition(&entry.path())?.filter(is_of_log));
         }
     }
