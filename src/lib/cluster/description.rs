@@ -181,7 +181,7 @@ impl<'de> Visitor<'de> for NodesVisitor {
 }
 
 fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    deserializer.deserialize_map(KeysVisitor { scope: Some(Scope::Broker) })
+    deserializer.deserialize_any(KeysVisitor { scope: Some(Scope::Broker) })
 }
 
 /// Settings that are checked one by one, so that the error has the line of the one that is wrong.
@@ -195,6 +195,10 @@ impl<'de> Visitor<'de> for KeysVisitor {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a mapping of settings, such as {num.partitions: 3}")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
+        Ok(BTreeMap::new())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
@@ -229,7 +233,7 @@ pub fn declared_topics(text: &str) -> Result<Vec<Topic>, String> {
 }
 
 fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
-    deserializer.deserialize_map(TopicsVisitor::<IS_FOR_KLOG>)
+    deserializer.deserialize_any(TopicsVisitor::<IS_FOR_KLOG>)
 }
 
 struct TopicsVisitor<const IS_FOR_KLOG: bool>;
@@ -239,6 +243,10 @@ impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a mapping of topics, such as {orders: {partitions: 6, replicas: 3}}")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
+        Ok(Vec::new())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
@@ -265,7 +273,7 @@ struct DescribedTopic<const IS_FOR_KLOG: bool> {
 }
 
 fn topic_keys<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    deserializer.deserialize_map(KeysVisitor { scope: IS_FOR_KLOG.then_some(Scope::Topic) })
+    deserializer.deserialize_any(KeysVisitor { scope: IS_FOR_KLOG.then_some(Scope::Topic) })
 }
 
 fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(deserializer: D) -> Result<Option<T>, D::Error> {
@@ -379,6 +387,9 @@ mod tests {
         let configs = BTreeMap::from([("of.others".to_owned(), "1000".to_owned())]);
         assert_eq!(read[0], Topic { name: "1.50".to_owned(), partitions: None, replicas: Some(3), configs });
         assert_eq!((read.len(), declared_topics("topics:\n")), (2, Ok(Vec::new())));
+        // So do programs write that there are none.
+        assert_eq!(declared_topics("topics: null"), Ok(Vec::new()));
+        assert!(declared_topics(r#"{"topics": {"x": {"configs": null}}}"#).unwrap()[0].configs.is_empty());
         for (text, line, told) in [
             ("topics:\n  a:\n    partition: 6\n", "line 3", "unknown field `partition`"),
             ("topics:\n  a:\n    replicas: 1\n    partitions: -2\n", "line 4", "at least 1"),
