@@ -204,7 +204,23 @@ fn settings_that_a_file_takes_back_are_named() {
     let up = place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
     assert!(up.stderr.contains("taken back: log.retention.ms"), "{up:?}");
     place.cluster(&format!("status -b {}", up.stdout.trim())).good();
-    // An empty variable names no cluster either.
-    let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", "").output().unwrap();
-    Did::of(&down).bad(2, &["which -b does not choose"]);
+    place.cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost"))).good();
+    // Other verbs go by what was typed, whatever the environment names.
+    for name in ["", "dev"] {
+        let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", name).output().unwrap();
+        Did::of(&down).bad(2, &["which -b does not choose"]);
+    }
+}
+
+#[test]
+fn an_address_that_another_has_taken_over_names_no_cluster() {
+    let (place, port) = (Place::new(), crate::trio::Port::free());
+    let at = port.address();
+    place.cluster(&format!("up -d -n 1 --port {}", at.port())).good();
+    place.cluster("down").good();
+    let other = std::net::TcpListener::bind(at).unwrap();
+    place.cluster(&format!("rm -y -b {at}")).bad(2, &["which -b does not choose"]);
+    drop(other);
+    until("nobody listens", LONG, || std::net::TcpStream::connect(at).err());
+    place.cluster(&format!("rm -y -b {at}")).good();
 }

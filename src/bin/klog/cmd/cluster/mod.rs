@@ -12,20 +12,22 @@ pub mod up;
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
 use indicatif::{ProgressBar, ProgressDrawTarget};
-use klog::cluster::{ClusterError, ClusterState, Ends, Home};
+use klog::client::with_port;
+use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState};
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::advice;
 use crate::exit::cluster::{NOT_STARTED, failure};
 use crate::exit::{Failure, Silent};
-use crate::flags::{text, texts};
+use crate::flags::{items, text, texts};
 use crate::output::Talk;
 use crate::session::usual_brokers;
 
@@ -47,17 +49,27 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let picked = pick(name);
     let by_file = [("profile", "--profile"), ("properties", "-F")].into_iter().find(|(id, _)| text(matches, id).is_some());
     let typed = crate::session::typed_brokers(matches);
-    let are_its_own = |(brokers, _): (&str, &str)| {
+    let are_its_own = |brokers: &str| {
         let state = picked.as_ref().ok().and_then(|home| home.read().ok()?);
-        state.is_some_and(|state| brokers.split(',').all(|broker| state.nodes.iter().any(|node| node.address() == broker)))
+        state.is_some_and(|state| items(brokers).all(|broker| state.nodes.iter().any(|node| is_at(node, broker))))
     };
-    let is_named = name.is_some() || std::env::var_os(klog::cluster::VARIABLE).is_some_and(|name| !name.is_empty());
+    let is_in_environment = std::env::var_os(klog::cluster::VARIABLE).is_some_and(|name| !name.is_empty());
     // They say which cluster is meant to all other verbs.
-    if let Some((_, flag)) = typed.or(by_file).filter(|_| !is_named && !typed.is_some_and(are_its_own)) {
+    let other = match typed {
+        Some((brokers, _)) => typed.filter(|_| !are_its_own(brokers)),
+        None => by_file.filter(|_| !is_in_environment),
+    };
+    if let Some((_, flag)) = other.filter(|_| name.is_none()) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
     picked
+}
+
+/// Whether that address, as it was typed, leads to this node and to no other program: clusters take turns on a port.
+fn is_at(node: &NodeState, broker: &str) -> bool {
+    with_port(broker).replace("localhost:", "127.0.0.1:") == node.address()
+        && (node.alive().is_some() || TcpStream::connect(node.address()).is_err())
 }
 
 /// The same for the name that was typed, if any.
