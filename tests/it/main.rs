@@ -54,6 +54,7 @@ mod hostile;
 mod hostile_codec;
 mod hostile_sizes;
 mod incidents;
+mod listeners;
 mod login;
 mod memory;
 mod monitor;

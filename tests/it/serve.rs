@@ -139,7 +139,7 @@ fn settings_that_could_not_hold_are_refused() {
         (&["group.consumer.assignors=com.example.Mine"], "one of: uniform, range"),
         (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
         (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "klog has no com.example"),
-        (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT, which is to speak SASL_SSL"),
+        (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT is to speak SASL_SSL"),
         (&["max.connections.per.ip=0"], "lets no address in"),
         (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
     ] {

@@ -18,7 +18,7 @@ fn file(name: &str) -> String {
     format!("{}/tests/tls/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn pem(name: &str) -> String {
+pub fn pem(name: &str) -> String {
     file(&format!("{name}.pem"))
 }
 
@@ -284,5 +284,5 @@ fn certificates_of_clients_cannot_be_asked_for_without_tls() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["serve", "--listen", "127.0.0.1:0", "--set", "ssl.client.auth=required", "--data"]).arg(folder.path());
-    said(&command.timeout(LONG).output().unwrap(), "set ssl.keystore.location");
+    said(&command.timeout(LONG).output().unwrap(), "has to speak SSL or SASL_SSL, with ssl.keystore.location");
 }

@@ -8,7 +8,7 @@ use std::os::fd::IntoRawFd as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use klog::broker::{ClusterConfig, Server, ServerConfig};
+use klog::broker::{ClusterConfig, ListenerConfig, Server, ServerConfig};
 use klog::client::peer::{Gate, PeerConnection, Secret};
 use klog::config::{self, Settings};
 use klog::types::BrokerId;
@@ -35,6 +35,10 @@ pub struct Nodes {
     settings: Settings,
     /// Where each serves `/metrics`.
     pub http: Option<String>,
+    /// The names of the further listeners that each node is started with.
+    pub more_listeners: Vec<&'static str>,
+    /// Where a node has its further listener; on a free port where this does not say.
+    pub more_addresses: BTreeMap<i32, SocketAddr>,
 }
 
 /// A port that nobody else gets until this is dropped, also while nobody listens there.
@@ -89,6 +93,8 @@ impl Nodes {
             folder: tempfile::tempdir().unwrap(),
             settings: Settings::new(),
             http: None,
+            more_listeners: Vec::new(),
+            more_addresses: BTreeMap::new(),
         };
         for setting in settings {
             config::set(&mut nodes.settings, setting).unwrap();
@@ -123,12 +129,15 @@ impl Nodes {
         let mut settings = self.settings.clone();
         // Where nodes are in racks, each has one of its own.
         settings.entry("broker.rack".to_owned()).and_modify(|rack| rack.push_str(&number.to_string()));
+        let at = self.more_addresses.get(&number).map_or("127.0.0.1:0".to_owned(), SocketAddr::to_string);
+        let more = |name: &&str| ListenerConfig { name: (*name).to_owned(), listen: at.clone(), advertise: None };
         ServerConfig {
             node_id: id(number),
             listen,
             data: self.data(number),
             settings,
             http: self.http.clone(),
+            more_listeners: self.more_listeners.iter().map(more).collect(),
             cluster: Some(ClusterConfig { internal_listen, voters: self.voters.clone(), secret: Secret::new("s").unwrap() }),
             ..ServerConfig::default()
         }

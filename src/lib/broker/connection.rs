@@ -32,6 +32,7 @@ use tokio::time::Instant;
 
 use super::context::Context;
 use super::dispatch::{self, Begun, Close, Later};
+use super::listener::Listener;
 use super::node::Node;
 use super::notices::Unwelcome;
 use crate::client::peer::Gate;
@@ -63,15 +64,15 @@ const RELEASE_AFTER: Duration = Duration::from_secs(1);
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// Serves one client until either side ends it.
-pub async fn serve(node: Arc<Node>, stream: Arc<TcpStream>, peer: SocketAddr, local_addr: SocketAddr) {
+pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStream>, peer: SocketAddr, local_addr: SocketAddr) {
     let settings = node.settings();
     let limits = Limits {
         frame_bytes_max: settings.socket_request_bytes_max,
         idle_max: settings.connections_idle_ms_max.map(Duration::from_millis),
     };
     drop(settings);
-    let mut cx = Context::of_client(node, peer.ip(), local_addr);
-    let mut line = match &cx.node.tls {
+    let mut cx = Context::of_client(node, listener, peer.ip(), local_addr);
+    let mut line = match &cx.listener.tls {
         None => Line::plain(stream),
         Some(tls) => {
             let Some(line) = tls.admit(stream, cx.node.partitions.notices()).await else { return };
@@ -83,7 +84,7 @@ pub async fn serve(node: Arc<Node>, stream: Arc<TcpStream>, peer: SocketAddr, lo
             line
         }
     };
-    if !cx.node.sasl.is_empty() {
+    if !cx.listener.sasl.is_empty() {
         let Some(entered) = login::admit(cx, &mut line).await else { return };
         cx = entered;
     }
@@ -105,13 +106,14 @@ pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, caller: Calle
         Caller::Node(id, gate) => (Some(id), gate),
         Caller::Operator => (None, Gate::open()),
     };
-    let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, peer.ip(), local_addr) };
+    let Some(first) = node.listeners.first().cloned() else { return };
+    let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, first, peer.ip(), local_addr) };
     run(cx, Line::plain(stream), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }).await;
 }
 
 async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
     let mut connection = Connection {
-        login_ends: login::runs_out_at(&cx.node).filter(|_| matches!(way, Way::Client)),
+        login_ends: login::runs_out_at(&cx).filter(|_| matches!(way, Way::Client)),
         cx: Arc::new(cx),
         line,
         way,
@@ -419,7 +421,7 @@ impl Connection {
         }
         self.flush().await?;
         login::renew(&self.cx, &mut self.line, &mut self.inbox, frame).await?;
-        self.login_ends = login::runs_out_at(&self.cx.node);
+        self.login_ends = login::runs_out_at(&self.cx);
         Ok(())
     }
 

@@ -7,7 +7,9 @@ use std::sync::atomic::AtomicBool;
 use crate::controller::{ClusterImage, Sending};
 use crate::types::{BrokerId, Uuid};
 
+use super::listener::Listener;
 use super::node::Node;
+use super::notices::Notice;
 
 /// Kafka's name of who has not logged in.
 pub const ANONYMOUS: &str = "ANONYMOUS";
@@ -17,6 +19,8 @@ pub const ANONYMOUS: &str = "ANONYMOUS";
 pub struct Context {
     /// The node that is asked.
     pub node: Arc<Node>,
+    /// The listener that the client came to; the first one for who came to that for nodes.
+    pub listener: Arc<Listener>,
     /// Who has logged in; `ANONYMOUS` where nobody has to.
     pub user: Arc<str>,
     /// Whether it has yet to log in. Nobody's quota pays for it then, whatever it calls itself.
@@ -43,9 +47,10 @@ pub struct Context {
 
 impl Context {
     /// A client that has said nothing yet.
-    pub fn of_client(node: Arc<Node>, from: IpAddr, local_addr: SocketAddr) -> Context {
+    pub fn of_client(node: Arc<Node>, listener: Arc<Listener>, from: IpAddr, local_addr: SocketAddr) -> Context {
         Context {
             node,
+            listener,
             user: ANONYMOUS.into(),
             is_at_door: false,
             client_id: "".into(),
@@ -81,11 +86,24 @@ impl Context {
         self.sent.map(|(request, earlier_count)| Sending { request, earlier_count, item })
     }
 
-    /// The host and port that this client should call a node by. In a cluster that is the one address under which the node is registered: a client
-    /// that hears of another one ends its connection, and sends again what was under way.
-    pub fn address_of(&self, id: BrokerId, image: &ClusterImage) -> (String, u16) {
-        let registered = image.broker(id).and_then(|broker| broker.advertised.clone());
-        registered.filter(|_| id != self.node.id() || !self.is_alone(image)).unwrap_or_else(|| self.reached())
+    /// The host and port that this client should call a node by. In a cluster that is the one address under which the node has registered the
+    /// listener that the client came to: a client that hears of another one ends its connection, and sends again what was under way.
+    /// None where that node has no such listener.
+    pub fn address_of(&self, id: BrokerId, image: &ClusterImage) -> Option<(String, u16)> {
+        let registered = image.broker(id).filter(|broker| broker.advertised.is_some() && (id != self.node.id() || !self.is_alone(image)));
+        let Some(broker) = registered else { return Some(self.reached()) };
+        if let Some(address) = broker.listeners.get(&self.listener.name) {
+            return Some(address.clone());
+        }
+        // Where there is no choice on either side, names need not agree; nor does an earlier version say any.
+        let has_no_choice = broker.listeners.is_empty() || (broker.listeners.len() == 1 && self.node.listeners.len() == 1);
+        if has_no_choice || self.inside || self.via.is_some() {
+            return broker.advertised.clone();
+        }
+        if !broker.fenced {
+            self.node.partitions.notices().add(&Notice::NoListener { id, name: self.listener.name.clone() });
+        }
+        None
     }
 
     /// Whether no other node is there, or to come, that would tell clients where this one is.
@@ -95,7 +113,7 @@ impl Context {
 
     /// The configured host and port, else those on which the client reached this node (D11).
     fn reached(&self) -> (String, u16) {
-        if let Some(fixed) = &self.node.config.advertise {
+        if let Some(fixed) = &self.listener.advertise {
             return (fixed.host.clone(), fixed.port);
         }
         let host = self.local_name.as_deref().map_or_else(|| self.local_addr.ip().to_canonical().to_string(), str::to_owned);

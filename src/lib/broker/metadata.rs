@@ -15,7 +15,6 @@ use crate::log::{DataFolder, FolderError, FolderMeta};
 use crate::types::files::OLD_METADATA;
 use crate::types::{BrokerId, Uuid};
 
-use super::connection::tls::security_protocol;
 use super::node::Node;
 use super::quorum::has_log;
 use super::server::ServerConfig;
@@ -257,20 +256,23 @@ fn layers<'a>(image: &'a ClusterImage, node_id: BrokerId, fixed: &'a Settings) -
 /// How the node was started, as Kafka's keys say it.
 fn fixed_settings(config: &ServerConfig) -> Settings {
     let mut fixed = BrokerConfig::fixed(&config.settings);
-    let protocol = security_protocol(&config.settings);
+    let listeners = config.listeners();
     let data = std::path::absolute(&config.data).unwrap_or_else(|_| config.data.clone());
     let mut set = |name: &str, value: String| fixed.insert(name.to_owned(), value);
     set("node.id", config.node_id.to_string());
     set("broker.id", config.node_id.to_string());
     set("process.roles", "broker,controller".to_owned());
-    set("listeners", format!("{protocol}://{}", config.listen));
+    let bound: Vec<String> = listeners.iter().map(|listener| format!("{}://{}", listener.name, listener.listen)).collect();
+    set("listeners", bound.join(","));
     set("log.dirs", data.display().to_string());
     if let Some(cluster) = &config.cluster {
         let voters: Vec<String> = cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         set("controller.quorum.voters", voters.join(","));
     }
-    if let Some(advertise) = &config.advertise {
-        set("advertised.listeners", format!("{protocol}://{}", super::peers::address_text(&advertise.host, advertise.port)));
+    let told = listeners.iter().filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));
+    let told: Vec<String> = told.map(|(name, at)| format!("{name}://{}", super::peers::address_text(&at.host, at.port))).collect();
+    if !told.is_empty() {
+        set("advertised.listeners", told.join(","));
     }
     fixed
 }

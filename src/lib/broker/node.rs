@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::access::{Authorizer, SaslMechanism, Windows};
+use crate::access::{Authorizer, Windows};
 use crate::config::BrokerConfig;
 use crate::controller::ClusterImage;
 use crate::log::{DataFolder, FolderError};
@@ -11,10 +11,10 @@ use crate::types::{BrokerId, Clock, PartitionIndex, SystemClock, TopicPartition,
 use crate::wire::error::ErrorCode;
 
 use super::connection::request_memory::RequestMemory;
-use super::connection::tls::Tls;
 use super::disk::Disk;
 use super::flushes::Flushes;
 use super::groups::GroupCoordinators;
+use super::listener::Listener;
 use super::metadata::{Metadata, random_id};
 use super::monitor::Meter;
 use super::partition::Partition;
@@ -66,10 +66,8 @@ pub struct Node {
     pub quotas: Quotas,
     /// What their large requests may take while they arrive; without it there is no limit.
     pub(super) request_memory: Option<Arc<RequestMemory>>,
-    /// How clients log in; where there is no way they need not.
-    pub sasl: Vec<SaslMechanism>,
-    /// How they speak TLS; without it they do not.
-    pub tls: Option<Tls>,
+    /// What holds for the clients of each listener; there is one at least.
+    pub listeners: Vec<Arc<Listener>>,
     /// Who may do what; without it everybody may do everything.
     pub authorizer: Option<Authorizer>,
     /// The other nodes.
@@ -81,24 +79,15 @@ pub struct Node {
     sessions: Mutex<FetchSessions>,
 }
 
-/// How clients are to log in. It counts what the node was started with, so that nobody locks all others out while it runs.
-fn sasl_of(config: &ServerConfig) -> Result<Vec<SaslMechanism>, StartError> {
-    let Some(list) = config.settings.get("sasl.enabled.mechanisms").filter(|list| !list.is_empty()) else { return Ok(Vec::new()) };
-    let no_such = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
-    let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
-    let ways: Vec<SaslMechanism> = names.map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name))).collect::<Result<_, _>>()?;
-    // Commas alone are a list that has lost its names, and no wish to let everybody in.
-    if ways.is_empty() { Err(no_such(&format!("'{list}'"))) } else { Ok(ways) }
-}
-
 impl Node {
     /// Opens the data folder and the metadata quorum in it; nothing runs yet, and no partition is open. Blocks.
     /// `for_nodes`: where other nodes reach this one.
     pub(super) fn open(config: ServerConfig, for_nodes: Option<String>) -> Result<(Node, Parts), StartError> {
         BrokerConfig::check(&config.settings)?;
-        let sasl = sasl_of(&config)?;
-        let tls = Tls::read(&config.settings).map_err(StartError::Tls)?;
-        let authorizer = authorizer_of(&config.settings, config.first_user.as_ref().map(|user| user.name.as_str()))?;
+        let listeners = Listener::read_all(&config)?;
+        // Nobody can be the first user where neither a login nor a certificate says who somebody is.
+        let first_user = config.first_user.as_ref().filter(|_| listeners.iter().any(|listener| listener.knows_who()));
+        let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
         let folder = Arc::new(DataFolder::open(&config.data)?);
         let clock = SystemClock::default();
         let metadata = Metadata::open(&config, &folder)?;
@@ -130,8 +119,7 @@ impl Node {
             producer_ids: ProducerIds::default(),
             quotas: Quotas::new(Windows { count: settings.quota_windows_count, ms: settings.quota_window_ms }),
             request_memory: settings.queued_request_bytes_max.map(RequestMemory::new),
-            sasl,
-            tls,
+            listeners,
             authorizer,
             peers: Arc::new(peers),
             tasks: Tasks::default(),

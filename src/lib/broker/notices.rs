@@ -67,6 +67,8 @@ pub(super) enum Notice {
     Renewal(io::Error),
     #[error("user '{0}' is not made, for the cluster has other users: klog user create makes more")]
     NotFirst(String),
+    #[error("node {id} has no listener {name}: the clients of that listener do not find it, nor what it leads")]
+    NoListener { id: BrokerId, name: String },
     #[error("a client was sent away, and more of its kind will be without a word: {0}")]
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
@@ -106,7 +108,7 @@ pub(super) enum Unwelcome {
     Unserved,
     #[error("its request for {} cannot be read", .0.name())]
     Malformed(ApiKey),
-    #[error("it speaks TLS, and this node does not (ssl.keystore.location)")]
+    #[error("it speaks TLS, and the listener that it came to does not (ssl.keystore.location)")]
     Tls,
     #[error("it speaks no TLS, and needs security.protocol=SSL or SASL_SSL")]
     NoTls,

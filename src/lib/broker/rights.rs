@@ -100,9 +100,7 @@ pub fn authorizer_of(settings: &Settings, first_user: Option<&str>) -> Result<Op
     let user =
         |named: &str| named.strip_prefix(USER_PREFIX).map(str::to_owned).ok_or_else(|| StartError::NoUser { name: named.to_owned() });
     let mut super_users = named.map(user).collect::<Result<std::collections::BTreeSet<_>, _>>()?;
-    // Nobody can be the first user where neither a login nor a certificate says who somebody is.
-    let knows_who = set("sasl.enabled.mechanisms").is_some() || set("ssl.client.auth").is_some_and(|asked| asked.trim() != "none");
-    super_users.extend(first_user.filter(|_| knows_who).map(str::to_owned));
+    super_users.extend(first_user.map(str::to_owned));
     let open =
         key(Scope::Broker, OPEN).zip(set(OPEN)).is_some_and(|(key, text)| key.check(text).is_ok_and(|value| value == Value::Boolean(true)));
     Ok(Some(Authorizer { super_users, open }))

@@ -1,4 +1,4 @@
-//! Starting and stopping a node: the listener, the accept loop, and every connection's life.
+//! Starting and stopping a node: the sockets of its listeners, the accept loop, and every connection's life.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,6 +23,7 @@ use super::background;
 use super::connection::accept::{Connections, accept};
 use super::connection::login::{self, FirstUser};
 use super::groups;
+use super::listener::{ListenerConfig, ListenerError};
 use super::metadata::MetadataError;
 use super::monitor::{self, Meter};
 use super::node::Node;
@@ -56,6 +57,11 @@ pub struct ServerConfig {
     pub listen: String,
     /// What clients are told. `None` tells each client the address that it reached, and those of a cluster of several nodes where this one listens.
     pub advertise: Option<Advertised>,
+    /// The name of that listener: see [`ListenerConfig::name`]. Without one it speaks TLS where `ssl.keystore.location` is set, asks for a
+    /// login where `sasl.enabled.mechanisms` is, and is called as that protocol.
+    pub listener_name: Option<String>,
+    /// Further listeners for clients.
+    pub more_listeners: Vec<ListenerConfig>,
     /// The data folder; it is made when absent.
     pub data: PathBuf,
     /// `host:port` (or `fd:N`) of `/metrics`, `/healthz` and `/readyz`; without it nothing of that is there, nor measured.
@@ -85,6 +91,8 @@ impl Default for ServerConfig {
             node_id: BrokerId::new(1).expect("1 is not negative"),
             listen: "127.0.0.1:9092".to_owned(),
             advertise: None,
+            listener_name: None,
+            more_listeners: Vec::new(),
             data: PathBuf::from("klog-data"),
             http: None,
             settings: Settings::new(),
@@ -168,6 +176,9 @@ pub enum StartError {
     /// Settings contradict each other.
     #[error(transparent)]
     Settings(#[from] ConfigError),
+    /// Listeners and settings do not go together.
+    #[error(transparent)]
+    Listeners(#[from] ListenerError),
     /// What is set about TLS cannot be used.
     #[error("cannot speak TLS: {0}")]
     Tls(io::Error),
@@ -197,7 +208,8 @@ pub enum StartError {
 /// A node that serves until it is stopped. Dropped without [`Server::stop`], it ends at once, as a crash would.
 pub struct Server {
     node: Arc<Node>,
-    address: SocketAddr,
+    /// Of each listener for clients; there is one at least.
+    addresses: Vec<SocketAddr>,
     http_address: Option<SocketAddr>,
     connections: Arc<Connections>,
     tasks: JoinSet<()>,
@@ -215,9 +227,17 @@ impl Server {
     /// The same; `opened` gets the node before that waits for the others, to hear its notices meanwhile.
     pub async fn start_watched(mut config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
         let mut own = Vec::new();
-        let (listener, address) = bind(&config.listen, &mut own).await?;
-        if let Some(advertised) = config.advertise.as_mut().filter(|advertised| advertised.port == 0) {
-            advertised.port = address.port();
+        config.check_listeners()?;
+        let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
+        let more = config.more_listeners.iter_mut().map(|more| (&more.listen, &mut more.advertise));
+        let all: Vec<_> = [(&config.listen, &mut config.advertise)].into_iter().chain(more).collect();
+        for (at, advertise) in all {
+            let (socket, address) = bind(at, &mut own).await?;
+            if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
+                advertised.port = address.port();
+            }
+            sockets.push(socket);
+            addresses.push(address);
         }
         let internal = match &config.cluster {
             Some(cluster) => Some(bind(&cluster.internal_listen, &mut own).await?),
@@ -229,7 +249,7 @@ impl Server {
         };
         let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
         let _waker = Waker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
-        let reachable = reachable(&config, address, internal.as_ref().map(|(_, address)| *address));
+        let reachable = reachable(&config, &addresses, internal.as_ref().map(|(_, address)| *address));
         let for_nodes = reachable.internal.as_ref().map(|(host, port)| peers::address_text(host, *port));
         let opening = tokio::task::spawn_blocking(move || Node::open(config, for_nodes));
         let (node, parts) = opening.await.expect("opening returns its errors and is not cancelled")?;
@@ -237,7 +257,7 @@ impl Server {
         opened(&node);
         let queue = quorum::start(&node, parts).map_err(no_thread)?;
         let http_address = http.as_ref().map(|(_, address)| *address);
-        let mut server = Server { node, address, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
+        let mut server = Server { node, addresses, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
         let (node, tasks) = (server.node.clone(), &mut server.tasks);
         if let Some((listener, _)) = http {
             tasks.spawn(monitor::serve(listener, node.clone()));
@@ -265,14 +285,19 @@ impl Server {
         tasks.spawn(groups::run(node.clone()));
         tasks.spawn(txn::run(node.clone()));
         tasks.spawn(replication::run(node.clone()));
-        tasks.spawn(accept(listener, node.clone(), server.connections.clone()));
+        tasks.spawn(accept(sockets, node.clone(), server.connections.clone()));
         node.meter.iter().for_each(Meter::set_ready);
         Ok(server)
     }
 
     /// Where the node listens, with the port that it got.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        *self.addresses.first().expect("the listener of `listen` is always there")
+    }
+
+    /// The names of all listeners for clients and where they listen, that of [`Server::address`] first.
+    pub fn listeners(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
+        self.node.listeners.iter().map(|listener| listener.name.as_str()).zip(self.addresses.iter().copied())
     }
 
     /// Where `/metrics` and the like are, if anywhere.
@@ -336,10 +361,10 @@ impl Drop for Server {
 
 /// What other nodes, and through all of them clients, are told of this one. Alone there is nobody to tell: then each client is told the address
 /// that it reached.
-fn reachable(config: &ServerConfig, address: SocketAddr, internal: Option<SocketAddr>) -> Reachable {
-    let advertised = config.advertise.as_ref().map(|fixed| (fixed.host.clone(), fixed.port));
+fn reachable(config: &ServerConfig, addresses: &[SocketAddr], internal: Option<SocketAddr>) -> Reachable {
+    let fixed = |advertise: Option<Advertised>| advertise.map(|fixed| (fixed.host, fixed.port));
     let (Some(cluster), Some(internal)) = (&config.cluster, internal) else {
-        return Reachable { advertised, internal: None };
+        return Reachable { advertised: fixed(config.advertise.clone()), ..Reachable::default() };
     };
     // Where the listener takes calls to any address, the name by which the others know this node is one that leads here.
     let named = cluster.voters.get(&config.node_id).and_then(|own| host_and_port(own)).filter(|(host, _)| !is_any(host));
@@ -349,8 +374,13 @@ fn reachable(config: &ServerConfig, address: SocketAddr, internal: Option<Socket
         (true, None) if !internal.ip().is_unspecified() => internal.ip().to_canonical().to_string(),
         (true, None) => host_name(),
     };
+    let told = |(ListenerConfig { name, advertise, .. }, address): (_, &SocketAddr)| {
+        (name, fixed(advertise).unwrap_or_else(|| (host_of(*address), address.port())))
+    };
+    let listeners: Vec<_> = config.listeners().into_iter().zip(addresses).map(told).collect();
     Reachable {
-        advertised: Some(advertised.unwrap_or_else(|| (host_of(address), address.port()))),
+        advertised: listeners.first().map(|(_, address)| address.clone()),
+        listeners: listeners.into_iter().collect(),
         internal: Some(named.clone().unwrap_or_else(|| (host_of(internal), internal.port()))),
     }
 }

@@ -38,6 +38,8 @@ pub struct PartitionInfo {
     pub index: PartitionIndex,
     /// The leader, if it has one.
     pub leader: Option<BrokerId>,
+    /// It has one that is not named, for that lacks the listener which this client came to (LISTENER_NOT_FOUND).
+    pub has_hidden_leader: bool,
     /// The leader's epoch, where the broker is new enough.
     pub epoch: Option<LeaderEpoch>,
     /// Who has it, in order of preference.
@@ -183,6 +185,7 @@ fn partition_from_wire(partition: ResponsePartition) -> Option<PartitionInfo> {
     Some(PartitionInfo {
         index: PartitionIndex::new(partition.partition_index)?,
         leader: BrokerId::new(partition.leader_id),
+        has_hidden_leader: partition.error_code == ErrorCode::ListenerNotFound.code(),
         epoch: LeaderEpoch::new(partition.leader_epoch),
         replicas: brokers(partition.replica_nodes),
         in_sync: brokers(partition.isr_nodes),

@@ -204,9 +204,13 @@ impl<'de> Visitor<'de> for KeysVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut settings = BTreeMap::new();
         while let Some(name) = map.next_key_seed(Name(|name: &str| once(name, settings.contains_key(name))))? {
-            let checked = |text: &str| match self.scope.map(|scope| config::check(scope, &name, text)) {
-                Some(Err(error)) => Err(error.to_string()),
-                Some(Ok(_)) | None => Ok(text.to_owned()),
+            let checked = |text: &str| {
+                let checked = match self.scope {
+                    Some(Scope::Broker) => config::check_start(&name, text),
+                    Some(scope @ (Scope::Topic | Scope::Group)) => config::check(scope, &name, text).map(drop),
+                    None => Ok(()),
+                };
+                checked.map(|()| text.to_owned()).map_err(|error| error.to_string())
             };
             let value = map.next_value_seed(Parsed(checked))?;
             settings.insert(name, value);

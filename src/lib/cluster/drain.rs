@@ -421,6 +421,7 @@ mod tests {
         let partition = |(index, replicas): (i32, &&[i32])| PartitionInfo {
             index: PartitionIndex::new(index).unwrap(),
             leader: None,
+            has_hidden_leader: false,
             epoch: None,
             replicas: ids(replicas),
             in_sync: Vec::new(),

@@ -16,7 +16,7 @@ use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_s
 use super::ports::Bound;
 use super::process::{self, Process};
 use super::{ClusterError, ClusterState, NodeState};
-use crate::config::{self, Key, Scope};
+use crate::config::{self, Key};
 
 /// The variable in which a node gets the cluster's secret.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
@@ -102,8 +102,8 @@ pub fn settings(state: &ClusterState, node: &NodeState) -> BTreeMap<String, Stri
     let mut settings: BTreeMap<String, String> = LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     // The node's own settings come last, so that they win.
     settings.extend(state.settings.iter().chain(&node.settings).map(|(key, value)| (key.clone(), value.clone())));
-    // A command line shows them to everybody, and no node has a use for one.
-    settings.retain(|name, _| !config::key(Scope::Broker, name).is_some_and(Key::is_sensitive));
+    // A command line shows them to everybody; a key store in PEM needs none.
+    settings.retain(|name, _| !config::start_key(name).is_some_and(Key::is_sensitive));
     settings
 }
 

@@ -219,7 +219,7 @@ impl BrokerConfig {
 
     /// Whether what is `set` for a start is known, allowed, and agrees with itself.
     pub fn check(set: &Settings) -> Result<(), ConfigError> {
-        set.iter().try_for_each(|(name, text)| super::check(Scope::Broker, name, text).map(drop))?;
+        set.iter().try_for_each(|(name, text)| super::check_start(name, text))?;
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: set };
         BrokerConfig::check_together(&layers)?;

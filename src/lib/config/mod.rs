@@ -108,11 +108,28 @@ pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
     key.check(text)
 }
 
+/// The listener's name and the key in `listener.name.NAME.KEY`, where that key may be set for one listener (KIP-103): those of TLS, and
+/// `sasl.enabled.mechanisms`. Such a setting is given at a node's start alone.
+pub fn of_listener(name: &str) -> Option<(&str, &str)> {
+    let (listener, plain) = name.strip_prefix("listener.name.")?.split_once('.')?;
+    (plain.starts_with("ssl.") || plain == "sasl.enabled.mechanisms").then_some((listener, plain))
+}
+
+/// The key that a setting of a node's start is of, be it for the node or for one of its listeners.
+pub fn start_key(name: &str) -> Option<&'static Key> {
+    key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| plain))
+}
+
+/// Checks a setting of a node's start.
+pub fn check_start(name: &str, text: &str) -> Result<(), ConfigError> {
+    start_key(name).ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?.check(text).map(drop)
+}
+
 /// Reads `key=value` for a node, as `--set` gives it, and adds it to the settings.
 pub fn set(settings: &mut Settings, text: &str) -> Result<(), ConfigError> {
     let (name, value) = text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
     let (name, value) = (name.trim(), value.trim());
-    check(Scope::Broker, name, value)?;
+    check_start(name, value)?;
     settings.insert(name.to_owned(), value.to_owned());
     Ok(())
 }

@@ -48,6 +48,7 @@ pub(super) fn register(
         fenced: leads_on.is_none_or(|before| before.fenced),
         in_controlled_shutdown: same.is_some_and(|same| same.in_controlled_shutdown),
         advertised: registration.advertised.clone(),
+        listeners: registration.listeners.clone(),
         internal: registration.internal.clone(),
         rack: registration.rack.clone(),
         min_in_sync: registration.min_in_sync,

@@ -1,5 +1,6 @@
 //! What can be asked of the controller. Must never know wire codes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::access::{Acl, AclFilter};
@@ -127,6 +128,8 @@ pub struct Registration {
     pub logs: Logs,
     /// See [`super::Broker::advertised`].
     pub advertised: Option<(String, u16)>,
+    /// See [`super::Broker::listeners`].
+    pub listeners: BTreeMap<String, (String, u16)>,
     /// See [`super::Broker::internal`]; nothing where the node is alone.
     pub internal: Option<(String, u16)>,
     /// Its rack.

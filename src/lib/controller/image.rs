@@ -27,6 +27,8 @@ pub struct Broker {
     pub in_controlled_shutdown: bool,
     /// The host and port that clients are told, if these are fixed; otherwise each client is told the address that it connected to.
     pub advertised: Option<(String, u16)>,
+    /// The same for each of its listeners, by name; the one above is that of the first. A node that is alone does not say, nor an earlier version.
+    pub listeners: BTreeMap<String, (String, u16)>,
     /// The host and port at which the other nodes reach it, in a cluster of several.
     pub internal: Option<(String, u16)>,
     /// Its rack.
@@ -53,6 +55,7 @@ impl Broker {
             fenced,
             in_controlled_shutdown,
             advertised: None,
+            listeners: BTreeMap::new(),
             internal: None,
             rack: None,
             min_in_sync: None,

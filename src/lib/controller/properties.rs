@@ -80,7 +80,16 @@ impl Run {
     fn register(&mut self, broker: BrokerId, some: u8, clean: bool) -> Reply {
         let logs = self.image.broker(broker).filter(|_| clean).map_or(Logs::Unsure, |now| Logs::Whole(now.epoch));
         let incarnation = Uuid::from_bytes([some; 16]);
-        let registration = Registration { broker, incarnation, logs, advertised: None, internal: None, rack: None, min_in_sync: None };
+        let registration = Registration {
+            broker,
+            incarnation,
+            logs,
+            advertised: None,
+            listeners: BTreeMap::new(),
+            internal: None,
+            rack: None,
+            min_in_sync: None,
+        };
         self.decide(&Command::RegisterBroker(registration))
     }
 

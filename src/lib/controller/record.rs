@@ -136,8 +136,9 @@ message! {
         id: i32 => 0.., host: Option<String> => 0..; null 0.., port: i32 => 0.., rack: Option<String> => 0..; null 0..,
         epoch: i64 => 0..; tag 0, incarnation: Uuid => 0..; tag 1, fenced: bool => 0..; tag 2, in_controlled_shutdown: bool => 0..; tag 3,
         internal_host: Option<String> => 0..; tag 4; null 0.., internal_port: i32 => 0..; tag 5, served_epoch: i64 => 0..; tag 6; default -1,
-        min_in_sync: i32 => 0..; tag 7,
+        min_in_sync: i32 => 0..; tag 7, listeners: Vec<ListenerBody> => 0..; tag 8,
     }
+    ListenerBody { name: String => 0.., host: String => 0.., port: u16 => 0.. }
     RemoveBrokerBody { id: i32 => 0.. }
     TopicBody { name: String => 0.., id: Uuid => 0.. }
     PartitionBody {
@@ -272,10 +273,12 @@ fn broker_id(id: i32) -> Result<BrokerId, RecordError> {
 fn broker_body(broker: &Broker) -> BrokerBody {
     let host = |address: &Option<(String, u16)>| address.as_ref().map(|(host, _)| host.clone());
     let port = |address: &Option<(String, u16)>| address.as_ref().map_or(0, |(_, port)| i32::from(*port));
+    let listener = |(name, (host, port)): (&String, &(String, u16))| ListenerBody { name: name.clone(), host: host.clone(), port: *port };
     BrokerBody {
         id: broker.id.get(),
         host: host(&broker.advertised),
         port: port(&broker.advertised),
+        listeners: broker.listeners.iter().map(listener).collect(),
         rack: broker.rack.clone(),
         min_in_sync: broker.min_in_sync.unwrap_or(0).cast_signed(),
         epoch: broker.epoch.get(),
@@ -301,6 +304,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
         fenced: body.fenced,
         in_controlled_shutdown: body.in_controlled_shutdown,
         advertised: address(body.host, body.port)?,
+        listeners: body.listeners.into_iter().map(|ListenerBody { name, host, port }| (name, (host, port))).collect(),
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
         min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| 0 < *min),
@@ -436,6 +440,7 @@ mod tests {
             in_controlled_shutdown: false,
             served_epoch: None,
             advertised: None,
+            listeners: [].into(),
             internal: None,
             rack: None,
             min_in_sync: None,
@@ -449,6 +454,7 @@ mod tests {
             in_controlled_shutdown: true,
             served_epoch: BrokerEpoch::new(3),
             advertised: Some(("a.example".to_owned(), 65_535)),
+            listeners: [("IN".to_owned(), ("a.example".to_owned(), 65_535)), ("OUT".to_owned(), ("c".to_owned(), 2))].into(),
             internal: Some(("b.example".to_owned(), 1)),
             rack: Some("r".to_owned()),
             min_in_sync: Some(2),

@@ -316,6 +316,7 @@ impl Bench {
                 Some(now) if words.contains(&"clean") => Logs::Whole(now.epoch),
                 Some(_) | None => Logs::Unsure,
             },
+            listeners: [].into(),
             advertised: None,
             internal: Some((format!("n{broker}"), 9093)).filter(|_| !words.contains(&"alone")),
             rack: rack.map(str::to_owned),

@@ -231,6 +231,7 @@ impl Node {
                     incarnation: run.incarnation,
                     logs: noted.map_or(Logs::Unsure, Logs::Whole),
                     advertised: None,
+                    listeners: BTreeMap::new(),
                     internal: None,
                     rack: None,
                     min_in_sync: None,

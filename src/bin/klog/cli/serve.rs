@@ -8,6 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Run one node",
     more: "With no flags: 127.0.0.1:9092, data in ./klog-data. One line on stdout says when and where it is ready. \
            SIGTERM and ^C stop it cleanly. Kafka's node.id, listeners, advertised.listeners and log.dirs count, too; a flag wins.\n\n\
+           listeners may name several, each with its own protocol (listener.security.protocol.map) and advertised address; the flags are for \
+           the first. A client is told where all nodes have the listener that it came to.\n\n\
            A node of a cluster needs --internal-listen, --peers and the cluster's secret, in KLOG_CLUSTER_SECRET or as secret: in the file. \
            Where a listener is given as fd:N it is the socket that the process was started with at descriptor N.",
     examples: &[
@@ -18,6 +20,10 @@ pub const VERB: Verb = Verb {
         ),
         ("klog serve --http 127.0.0.1:9308", "with metrics for Prometheus"),
         ("klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin", "a node at which everybody has to log in"),
+        (
+            "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 --set ssl.keystore.location=node.pem",
+            "in clear for this machine, under TLS for others",
+        ),
         ("klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3", "a node for the network"),
     ],
     flags: &[

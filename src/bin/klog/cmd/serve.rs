@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
-use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, Node, Notices, Server, ServerConfig, StartError};
+use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, ListenerConfig, Node, Notices, Server, ServerConfig, StartError};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
@@ -78,10 +78,13 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     say(notices.take(), talk);
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let told = if talk.json {
-        talk.object(&json!({ "id": id.get(), "address": server.address().to_string(), "data": data, "metrics": metrics }))
+        let more: BTreeMap<_, _> = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect();
+        let address = server.address().to_string();
+        talk.object(&json!({ "id": id.get(), "address": address, "data": data, "metrics": metrics, "more_listeners": more }))
     } else {
         let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
-        talk.line(format!("klog node {id} ready on {} (data {}{metrics})", server.address(), data.display()))
+        let more: String = server.listeners().skip(1).map(|(name, address)| format!(", {name} on {address}")).collect();
+        talk.line(format!("klog node {id} ready on {} (data {}{more}{metrics})", server.address(), data.display()))
     };
     // Clients need the node, and not the line.
     if let Err(error) = told {
@@ -187,6 +190,7 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
     given.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
     take_listeners(&mut config, &mut given)?;
     joined(&mut config, given)?;
+    config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
     config.fit_to_memory();
     if let Some(name) = matches.get_one::<String>("first-user") {
         let password = Password::new(new_password(name, None)?);
@@ -211,7 +215,7 @@ struct Joining {
     secret: Option<String>,
 }
 
-/// Takes of Kafka's listeners what no flag has said since. That of its controller is where other nodes connect, if there are any.
+/// Takes of Kafka's listeners what no flag has said since of the first one. That of its controller is where other nodes connect, if there are any.
 fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
     let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
     if given.peers.is_none() {
@@ -219,20 +223,43 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
     }
     // The only voter names nobody else; who gives it a secret expects others to join.
     let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id || given.secret.is_some());
-    // An address without a host says no more than the listener does.
-    let says_more = |told: &String| !told.starts_with(':') || bound.clients.as_ref().is_none_or(|bound| !bound.ends_with(told));
-    let advertise = told.clients.filter(|told| config.advertise.is_none() && says_more(told));
-    // Where it is listened on, no host is every address of the machine.
-    let everywhere = |address: String| if address.starts_with(':') { format!("{}{address}", any_host()) } else { address };
-    let listen = bound.clients.filter(|_| !given.listens).map(everywhere);
-    let internal = bound.controller.filter(|_| has_others && given.internal_listen.is_none()).map(everywhere);
-    for (key, flag, address) in
-        [("listeners", "listen", listen), ("advertised.listeners", "advertise", advertise), ("listeners", "internal-listen", internal)]
-    {
-        let Some(address) = address else { continue };
-        take(config, given, flag, &address).map_err(|why| Failure::usage(format!("{why} ({key} is --{flag} here)")))?;
+    // Where nothing else names the one listener, what it advertises does.
+    let mut names = bound.clients.iter().chain(told.clients.first().filter(|_| bound.clients.is_empty()));
+    if let Some((name, _)) = told.clients.iter().find(|(name, _)| !names.clone().any(|(own, _)| own.eq_ignore_ascii_case(name))) {
+        return Err(Failure::usage(format!("advertised.listeners names {name}, and listeners does not"))
+            .hint(format!("{name}://HOST:PORT in listeners says where it is listened on")));
+    }
+    let refused = |key: &'static str| move |why| Failure::usage(format!("{why} (in {key})"));
+    let listen = |name: &str| bound.address_of(name).map(|at| listening(&everywhere(at)).map_err(refused("listeners"))).transpose();
+    let advertise = |name: &str| {
+        // An address without a host says no more than the listener does.
+        let says_more = |told: &&str| !told.starts_with(':') || bound.address_of(name).is_none_or(|bound| !bound.ends_with(told));
+        told.address_of(name).filter(says_more).map(|at| advertising(at).map_err(refused("advertised.listeners"))).transpose()
+    };
+    if let Some((first, _)) = names.next() {
+        config.listener_name = Some(first.clone());
+        if config.advertise.is_none() {
+            config.advertise = advertise(first)?;
+        }
+        if !given.listens
+            && let Some(listen) = listen(first)?
+        {
+            (config.listen, given.listens) = (listen, true);
+        }
+    }
+    for (name, _) in names {
+        let listen = listen(name)?.unwrap_or_default();
+        config.more_listeners.push(ListenerConfig { name: name.clone(), listen, advertise: advertise(name)? });
+    }
+    if let Some(at) = bound.controller.as_ref().filter(|_| has_others && given.internal_listen.is_none()) {
+        given.internal_listen = Some(listening(&everywhere(at)).map_err(refused("listeners"))?);
     }
     Ok(())
+}
+
+/// Where it is listened on, no host is every address of the machine.
+fn everywhere(address: &str) -> String {
+    if address.starts_with(':') { format!("{}{address}", any_host()) } else { address.to_owned() }
 }
 
 /// What listens on all addresses of this machine: those of IPv6, too, where it has that and one socket takes both kinds.
@@ -244,7 +271,7 @@ fn any_host() -> &'static str {
 /// Fails where Kafka would look for a controller elsewhere: nodes that were meant to be one cluster must not run as one each.
 fn check_alone(settings: &config::Settings, bound: &Listeners, told: &Listeners) -> Result<(), Failure> {
     let is_own = |address: &str| {
-        let is_ours = |host: &str| is_loopback(host) || told.clients.as_deref().and_then(host_of) == Some(host);
+        let is_ours = |host: &str| is_loopback(host) || told.clients.iter().any(|(_, told)| host_of(told) == Some(host));
         let is_here = |own: &str| host_of(address).is_some_and(is_ours) && own.rsplit(':').next() == address.rsplit(':').next();
         told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };
@@ -281,9 +308,11 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
         config.listen = format!("{host}:{CLIENT_PORT}");
     }
     // A name is told as it was given, as by Kafka: it is what a certificate has. That by which nodes know each other may mean nothing to clients.
-    let is_name =
-        |told: &Advertised| given.listens && told.host != "fd" && told.host.parse::<IpAddr>().is_err() && !is_loopback(&told.host);
-    config.advertise = config.advertise.take().or_else(|| advertised(&config.listen).filter(is_name));
+    let is_name = |told: &Advertised| told.host != "fd" && told.host.parse::<IpAddr>().is_err() && !is_loopback(&told.host);
+    let more = config.more_listeners.iter_mut().map(|more| (&more.listen, &mut more.advertise));
+    for (listen, advertise) in given.listens.then_some((&config.listen, &mut config.advertise)).into_iter().chain(more) {
+        *advertise = advertise.take().or_else(|| advertised(listen).filter(is_name));
+    }
     config.cluster = Some(ClusterConfig { internal_listen, voters, secret });
     Ok(())
 }
@@ -292,7 +321,7 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
 fn misleading(config: &ServerConfig) -> Option<String> {
     let internal_listen = &config.cluster.as_ref()?.internal_listen;
     let is_far = host_of(internal_listen).is_some_and(|host| !is_loopback(host));
-    let is_near = config.advertise.is_none() && host_of(&config.listen).is_some_and(is_loopback);
+    let is_near = config.listeners().iter().all(|each| each.advertise.is_none() && host_of(&each.listen).is_some_and(is_loopback));
     let why = || format!("clients on other machines are sent to {}, and not here: --listen or --advertise says where", config.listen);
     (is_far && is_near).then(why)
 }
@@ -350,13 +379,7 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
             config.listen = listening(value)?;
             given.listens = true;
         }
-        "advertise" => {
-            let told = advertised(value).ok_or_else(|| format!("'{value}' is not HOST:PORT"))?;
-            if told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-                return Err(format!("'{value}' leads clients to their own machine: say by which name or address they reach this one"));
-            }
-            config.advertise = Some(told);
-        }
+        "advertise" => config.advertise = Some(advertising(value)?),
         "internal-listen" => given.internal_listen = Some(listening(value)?),
         "peers" => given.peers = Some(peers(value)?),
         "secret" => given.secret = Some(value.to_owned()),
@@ -387,6 +410,15 @@ fn listening(value: &str) -> Result<String, String> {
         true => Ok(value.to_owned()),
         false => Err(format!("'{value}' is not HOST:PORT")),
     }
+}
+
+/// An address that clients are to be told.
+fn advertising(value: &str) -> Result<Advertised, String> {
+    let told = advertised(value).ok_or_else(|| format!("'{value}' is not HOST:PORT"))?;
+    if told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
+        return Err(format!("'{value}' leads clients to their own machine: say by which name or address they reach this one"));
+    }
+    Ok(told)
 }
 
 fn advertised(address: &str) -> Option<Advertised> {
@@ -463,7 +495,7 @@ mod tests {
         let lines: Vec<String> = words.iter().map(|word| word.replacen('=', ": ", 1) + "\n").collect();
         std::fs::write(&file, lines.concat()).expect("writes");
         assert_eq!(shown(&["-c", file.to_str().expect("a name"), "--set", "log.dirs=/more"]), "2 *:9095 kafka.example:9096 /more");
-        assert!(config(&["--set", "listeners=SSL://:9092"]).expect_err("without a certificate").contains("PLAINTEXT"));
+        assert!(config(&["--set", "listeners=SSL://:9092"]).expect_err("without a certificate").contains("needs ssl.keystore.location"));
     }
 
     /// The keys of the `server.properties` that comes with Kafka 4.3, but for those of which klog only takes note.
@@ -505,8 +537,34 @@ mod tests {
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
         check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "asks for TLS between nodes");
         check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names asks for TLS");
-        check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "names PLAINTEXT, which is to speak SASL_SSL");
+        check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "PLAINTEXT is to speak SASL_SSL");
         check("controller.quorum.bootstrap.servers=localhost:9193", "names localhost:9193");
+    }
+
+    #[test]
+    fn each_listener_has_its_own_addresses() {
+        let check = |more: &str, expected: &str| {
+            let words = format!("--set listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT {more}");
+            let shown = |ListenerConfig { name, listen, advertise }| {
+                format!("{name} {listen} {}", advertise.map_or("-".to_owned(), |told| format!("{}:{}", told.host, told.port)))
+            };
+            let got =
+                config(&words.split(' ').collect::<Vec<_>>()).map(|config| config.listeners().into_iter().map(shown).collect::<Vec<_>>());
+            let got = got.map_or_else(|error| error, |all| all.join(", ").replace(any_host(), "*"));
+            assert_eq!(got, expected, "{more}");
+        };
+        let both = "--set listeners=IN://kafka:29092,OUT://:9092";
+        check(both, "IN kafka:29092 -, OUT *:9092 -");
+        check(
+            &format!("{both} --set advertised.listeners=out://localhost:19092,in://k:1"),
+            "IN kafka:29092 k:1, OUT *:9092 localhost:19092",
+        );
+        check(&format!("{both} --set advertised.listeners=OUT://b:2 --listen a:1 --advertise a:2"), "IN a:1 a:2, OUT *:9092 b:2");
+        check(&format!("{both} --set advertised.listeners=OUT://:9092"), "IN kafka:29092 -, OUT *:9092 -");
+        check(&format!("{both} --set advertised.listeners=SSL://a:1"), "advertised.listeners names SSL, and listeners does not");
+        check("--set listeners=IN://a:1,OUT://b", "'b' is not HOST:PORT (in listeners)");
+        check("--set advertised.listeners=OUT://b:2", "OUT 127.0.0.1:9092 b:2");
+        check("--set advertised.listeners=OUT://b:2,IN://a:1", "advertised.listeners names IN, and listeners does not");
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Taking clients' connections: the accept loop, the table of open sockets, and how many there may be. Must never know what is said on them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -14,6 +16,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
+use super::super::listener::Listener;
 use super::super::node::Node;
 use super::super::notices::{Notice, Unwelcome};
 use crate::config::BrokerConfig;
@@ -92,8 +95,10 @@ impl Drop for Entry {
 }
 
 /// Takes connections until it is dropped. Where there are as many as there may be, the next ones wait in the system's queue, as in Kafka.
-/// While the node is cut off they are refused: clients know what that means, and ask the other nodes.
-pub async fn accept(mut listener: TcpListener, node: Arc<Node>, connections: Arc<Connections>) {
+/// While the node is cut off they are refused: clients know what that means, and ask the other nodes. `sockets` are those of the node's listeners,
+/// in their order; the limits hold for all of them together.
+pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc<Connections>) {
+    let mut doors: Doors = sockets.into_iter().zip(node.listeners.iter().cloned()).collect();
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let possible = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let possible = usize::try_from(possible).unwrap_or(usize::MAX);
@@ -103,28 +108,51 @@ pub async fn accept(mut listener: TcpListener, node: Arc<Node>, connections: Arc
             // The limit may be raised meanwhile.
             let _ = tokio::time::timeout(ACCEPT_REST, connections.ended.notified()).await;
         }
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = node.quorum.cut_off_comes_to(true) => {
-                let _ = shutdown(listener.as_raw_fd(), Shutdown::Both);
+        let next = tokio::select! {
+            next = accept_next(&mut doors) => Some(next),
+            () = node.quorum.cut_off_comes_to(true) => None,
+        };
+        let closed_count = match next {
+            Some((Ok((stream, peer)), listener)) => {
+                begin(&node, listener, &connections, stream, peer);
+                pace(&node).await;
+                continue;
+            }
+            None => {
+                doors.iter().for_each(|(socket, _)| _ = shutdown(socket.as_raw_fd(), Shutdown::Both));
                 node.quorum.cut_off_comes_to(false).await;
-                Err(Errno::EINVAL.into())
+                doors.len()
+            }
+            // Nobody listens there: the process was paused, and whoever did that has sent its clients on.
+            Some((Err(error), _)) if error.raw_os_error() == Some(Errno::EINVAL as i32) => 1,
+            // Out of descriptors, or a peer that left again: the listener itself is well.
+            Some((Err(_), _)) => {
+                tokio::time::sleep(ACCEPT_REST).await;
+                continue;
             }
         };
-        match accepted {
-            Ok((stream, peer)) => {
-                begin(&node, &connections, stream, peer);
-                pace(&node).await;
-            }
-            // Nobody listens: see above, or the process was paused, and whoever did that has sent its clients on.
-            Err(error) if error.raw_os_error() == Some(Errno::EINVAL as i32) => match listen_again(listener).await {
-                Ok(again) => listener = again,
-                Err(_) => return,
-            },
-            // Out of descriptors, or a peer that left again: the listener itself is well.
-            Err(_) => tokio::time::sleep(ACCEPT_REST).await,
+        for (socket, listener) in doors.split_off(doors.len() - closed_count) {
+            let Ok(again) = listen_again(socket).await else { return };
+            doors.push_back((again, listener));
         }
     }
+}
+
+/// The listeners with their sockets; the one that was served last stands last.
+type Doors = VecDeque<(TcpListener, Arc<Listener>)>;
+
+/// What comes first at any of them. They take turns, so that a crowd at one keeps nobody from another.
+async fn accept_next(doors: &mut Doors) -> (io::Result<(TcpStream, SocketAddr)>, Arc<Listener>) {
+    poll_fn(|waker| {
+        let ready = doors.iter().enumerate().find_map(|(at, (socket, listener))| match socket.poll_accept(waker) {
+            Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(listener)))),
+            Poll::Pending => None,
+        });
+        let Some((at, next)) = ready else { return Poll::Pending };
+        doors.rotate_left(at + 1);
+        Poll::Ready(next)
+    })
+    .await
 }
 
 /// Waits behind a connection that was taken until the next may come. All others wait in the system's queue meanwhile.
@@ -159,7 +187,7 @@ async fn listen_again(listener: TcpListener) -> io::Result<TcpListener> {
     TcpListener::from_std(socket)
 }
 
-fn begin(node: &Arc<Node>, connections: &Arc<Connections>, stream: TcpStream, peer: SocketAddr) {
+fn begin(node: &Arc<Node>, listener: Arc<Listener>, connections: &Arc<Connections>, stream: TcpStream, peer: SocketAddr) {
     let Ok(local) = stream.local_addr() else { return };
     // Without it an answer may wait for the client's acknowledgement; a refusal costs speed alone.
     let _ = stream.set_nodelay(true);
@@ -176,7 +204,7 @@ fn begin(node: &Arc<Node>, connections: &Arc<Connections>, stream: TcpStream, pe
             // Closed at once, it would be back at once.
             return tokio::time::sleep(early).await;
         }
-        super::serve(serving, stream, peer, local).await;
+        super::serve(serving, listener, stream, peer, local).await;
         drop(entry);
     });
 }

@@ -1,4 +1,4 @@
-//! The client listener's door, where clients have to log in (`sasl.enabled.mechanisms`): until they have, they may ask for versions and
+//! The door of a listener where clients have to log in (`sasl.enabled.mechanisms`): until they have, they may ask for versions and
 //! log in, nothing else. Owns the conversation up to there, and each that renews a login; must never know how a password is proven.
 
 use std::io;
@@ -58,8 +58,8 @@ pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshak
 }
 
 /// When a login runs out that is made now; `None` where logins hold as long as their connections.
-pub fn runs_out_at(node: &Node) -> Option<Instant> {
-    let lifetime_ms = node.settings().connections_reauth_ms_max.filter(|_| !node.sasl.is_empty())?;
+pub fn runs_out_at(cx: &Context) -> Option<Instant> {
+    let lifetime_ms = cx.node.settings().connections_reauth_ms_max.filter(|_| !cx.listener.sasl.is_empty())?;
     Instant::now().checked_add(Duration::from_millis(lifetime_ms))
 }
 
@@ -132,7 +132,7 @@ impl Visitor<'_> {
             (ApiKey::SaslHandshake, _) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
-                let offered = &self.cx.node.sasl;
+                let offered = &self.cx.listener.sasl;
                 let mechanism = SaslMechanism::of_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism));
                 let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
                 let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
@@ -276,7 +276,9 @@ fn nonce() -> String {
 pub async fn first_user(node: &Arc<Node>) -> Result<(), StartError> {
     let has_users = || !node.image().access().credentials.is_empty();
     let Some(FirstUser { name, password }) = &node.config.first_user else {
-        return if node.sasl.is_empty() || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
+        // Users can be made through a listener that asks for no login.
+        let is_open = node.listeners.iter().any(|listener| listener.sasl.is_empty());
+        return if is_open || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
     };
     let failed = |why: String| StartError::Failed(format!("user '{name:.255}' cannot be made: {why}"));
     if name.is_empty() || limits::TEXT_BYTES_MAX < name.len() {

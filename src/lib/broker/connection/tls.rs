@@ -1,4 +1,4 @@
-//! TLS on the client listener: what is set about it (`ssl.keystore.location` and the like) as the two sides of a handshake need it, and who a
+//! TLS on a listener for clients: what is set about it (`ssl.keystore.location` and the like) as the two sides of a handshake need it, and who a
 //! client is by its certificate. Must never know what is said under it.
 
 use std::io;
@@ -23,9 +23,11 @@ use super::line::Line;
 
 /// How long a client may take to agree on TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-const OWN: &str = "ssl.keystore.location";
+/// The key of the node's own certificate.
+pub const OWN: &str = "ssl.keystore.location";
 const TRUSTED: &str = "ssl.truststore.location";
-const CLIENTS: &str = "ssl.client.auth";
+/// The key that says whether clients show certificates.
+pub const CLIENTS: &str = "ssl.client.auth";
 
 /// How clients are to speak TLS.
 pub struct Tls {
@@ -39,43 +41,31 @@ fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.get(name).map(String::as_str).filter(|value| !value.is_empty())
 }
 
-/// Kafka's name for what a listener with these settings speaks.
-pub fn security_protocol(settings: &Settings) -> &'static str {
-    match (set(settings, OWN), set(settings, "sasl.enabled.mechanisms")) {
-        (None, None) => "PLAINTEXT",
-        (None, Some(_)) => "SASL_PLAINTEXT",
-        (Some(_), None) => "SSL",
-        (Some(_), Some(_)) => "SASL_SSL",
-    }
-}
-
 impl Tls {
-    /// What the node was started with; `None` where its clients speak no TLS.
-    pub fn read(settings: &Settings) -> io::Result<Option<Tls>> {
-        let Some(own) = set(settings, OWN) else {
-            return match set(settings, CLIENTS) {
-                None | Some("none") => Ok(None),
-                Some(_) => Err(bad(format!("without TLS no client shows a certificate; set {OWN} too"), CLIENTS)),
-            };
-        };
+    /// What a listener was started with; [`OWN`] is among it.
+    pub fn read(settings: Settings) -> io::Result<Tls> {
         for name in ["ssl.keystore.type", "ssl.truststore.type"] {
-            if set(settings, name).is_some_and(|kind| !StoreSource::is_kind(kind)) {
+            if set(&settings, name).is_some_and(|kind| !StoreSource::is_kind(kind)) {
                 return Err(bad("klog reads PEM, PKCS12 and JKS", name));
             }
         }
-        let rules = SubjectRules::read(set(settings, "ssl.principal.mapping.rules").unwrap_or("DEFAULT"));
+        let rules = SubjectRules::read(set(&settings, "ssl.principal.mapping.rules").unwrap_or("DEFAULT"));
         let rules = rules.map_err(|error| bad(error, "ssl.principal.mapping.rules"))?;
-        let made = Mutex::new((written(settings), server_config(settings, own)?));
-        Ok(Some(Tls { settings: settings.clone(), rules, made }))
+        let made = Mutex::new((written(&settings), server_config(&settings)?));
+        Ok(Tls { settings, rules, made })
+    }
+
+    /// Whether clients are asked for certificates.
+    pub fn asks_clients(&self) -> bool {
+        set(&self.settings, CLIENTS).is_some_and(|asked| asked.trim() != "none")
     }
 
     /// The present certificates. Renewed ones are taken without a start; until they can be used those before serve on.
     fn config(&self, notices: &Notices) -> Arc<ServerConfig> {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = set(&self.settings, OWN).expect("without it there is no TLS");
         let now = written(&self.settings);
         if now != made.0 {
-            match server_config(&self.settings, own) {
+            match server_config(&self.settings) {
                 Ok(config) => *made = (now, config),
                 // Once for each state of the files: next year's may fail in the same words.
                 Err(error) => notices.add_as(format!("renewal {now:?}"), &Notice::Renewal(error)),
@@ -105,7 +95,8 @@ fn written(settings: &Settings) -> Written {
     [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).map(stamp).ok())
 }
 
-fn server_config(settings: &Settings, own: &str) -> io::Result<Arc<ServerConfig>> {
+fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
+    let own = set(settings, OWN).ok_or_else(|| bad("it is not set", OWN))?;
     let file = |path: &str| Some(StoreSource::File(path.to_owned()));
     let password = |name| set(settings, name).map(Password::new);
     let builder = ServerConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
@@ -197,8 +188,8 @@ mod tests {
         let own = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&own, ["localhost-key", "localhost"].map(|name| std::fs::read(pem(name)).expect("reads")).concat()).expect("writes");
         for (asked, resumes) in [("none", true), ("requested", false), ("required", false)] {
-            let settings = Settings::from([(CLIENTS.to_owned(), asked.to_owned()), (TRUSTED.to_owned(), pem("ca"))]);
-            let config = server_config(&settings, &own.path().to_string_lossy()).expect("is made");
+            let settings = [(CLIENTS, asked.to_owned()), (TRUSTED, pem("ca")), (OWN, own.path().display().to_string())];
+            let config = server_config(&settings.map(|(key, value)| (key.to_owned(), value)).into()).expect("is made");
             assert_eq!(config.session_storage.can_cache() || config.ticketer.enabled(), resumes, "{asked}");
         }
     }

@@ -338,7 +338,7 @@ impl Fetch {
             return None;
         }
         let at = Offset::new(at)?;
-        known.isr.iter().copied().find(|id| is_near(id) && partition.has(*id, at))
+        known.isr.iter().copied().find(|id| is_near(id) && partition.has(*id, at) && self.cx.address_of(*id, &image).is_some())
     }
 
     /// The throttle that holds for a replica, where this node has one.

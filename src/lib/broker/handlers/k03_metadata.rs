@@ -22,6 +22,8 @@ use super::{cluster_operations, controller_id, offline};
 
 /// The first version in which a topic may be asked for by its id.
 const BY_ID_FROM: i16 = 12;
+/// The first in which a client is told that a leader lacks its listener.
+const NOT_FOUND_FROM: i16 = 6;
 /// Before it a client cannot forbid the creation of topics.
 const CREATION_ASKED_FROM: i16 = 4;
 /// How long an answer waits until the leaderships of a dead node are given to others.
@@ -45,7 +47,10 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         true => ResponseTopic { topic_authorized_operations: cx.operations(On::Topic(name)), ..topic },
         false => topic,
     };
-    let shown = |topic: &Topic| with_operations(topic.name.as_str(), known(&image, topic));
+    let unreachable: Vec<BrokerId> = image.brokers().map(|broker| broker.id).filter(|id| cx.address_of(*id, &image).is_none()).collect();
+    // Older clients do not know the code, and would not ask again.
+    let not_found = if version < NOT_FOUND_FROM { ErrorCode::LeaderNotAvailable } else { ErrorCode::ListenerNotFound };
+    let shown = |topic: &Topic| with_operations(topic.name.as_str(), known(&image, topic, &unreachable, not_found));
     let may_see = |name: &str| cx.may(AclOperation::Describe, On::Topic(name));
     let creates = (version < CREATION_ASKED_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
     let topics = match asked(version, request.topics) {
@@ -89,7 +94,7 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         brokers: image
             .brokers()
             .filter(|broker| cx.node.metadata.is_named(broker, may_await_stopped))
-            .map(|broker| node(cx, broker.id, &image))
+            .filter_map(|broker| node(cx, broker.id, &image))
             .collect(),
         cluster_id: Some(image.cluster_id().to_string()),
         controller_id: controller_id(cx, &image),
@@ -167,17 +172,23 @@ async fn create(cx: &Context, mut new: Vec<&str>) {
     }
 }
 
-fn node(cx: &Context, id: BrokerId, image: &ClusterImage) -> ResponseBroker {
-    let (host, port) = cx.address_of(id, image);
+fn node(cx: &Context, id: BrokerId, image: &ClusterImage) -> Option<ResponseBroker> {
+    let (host, port) = cx.address_of(id, image)?;
     let rack = image.broker(id).and_then(|broker| broker.rack.clone());
-    ResponseBroker { node_id: id.get(), host, port: port.into(), rack }
+    Some(ResponseBroker { node_id: id.get(), host, port: port.into(), rack })
 }
 
-fn known(image: &ClusterImage, topic: &Topic) -> ResponseTopic {
+/// A partition whose leader is `unreachable` for this client has none, and the code `not_found`.
+fn known(image: &ClusterImage, topic: &Topic, unreachable: &[BrokerId], not_found: ErrorCode) -> ResponseTopic {
+    let error = |leader: Option<BrokerId>| match leader {
+        Some(leader) if unreachable.contains(&leader) => not_found,
+        Some(_) => ErrorCode::None,
+        None => ErrorCode::LeaderNotAvailable,
+    };
     let partitions = topic.partitions.iter().zip(0..).map(|(partition, index)| ResponsePartition {
-        error_code: if partition.leader.is_some() { ErrorCode::None.code() } else { ErrorCode::LeaderNotAvailable.code() },
+        error_code: error(partition.leader).code(),
         partition_index: index,
-        leader_id: partition.leader.map_or(-1, BrokerId::get),
+        leader_id: partition.leader.filter(|leader| !unreachable.contains(leader)).map_or(-1, BrokerId::get),
         leader_epoch: partition.leader_epoch.get(),
         replica_nodes: partition.replicas.iter().map(|id| id.get()).collect(),
         isr_nodes: partition.isr.iter().map(|id| id.get()).collect(),

@@ -52,7 +52,7 @@ async fn find(cx: &Context, key_type: i8, key: &str) -> Result<BrokerId, ErrorCo
 }
 
 fn here(cx: &Context, node: BrokerId, key: String) -> ResponseCoordinator {
-    let (host, port) = cx.address_of(node, &cx.node.image());
+    let Some((host, port)) = cx.address_of(node, &cx.node.image()) else { return nowhere(key, ErrorCode::CoordinatorNotAvailable) };
     let (error_code, error_message) = (ErrorCode::None.code(), Some(String::new()));
     ResponseCoordinator { key, node_id: node.get(), host, port: port.into(), error_code, error_message }
 }

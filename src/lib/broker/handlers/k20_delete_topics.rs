@@ -125,7 +125,7 @@ mod tests {
         let settings = settings.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: folder.path().to_owned(), settings, ..ServerConfig::default() };
         let server = Server::start(config).await.expect("starts");
-        let cx = Context::of_client(server.node().clone(), server.address().ip(), server.address());
+        let cx = Context::of_client(server.node().clone(), server.node().listeners[0].clone(), server.address().ip(), server.address());
         let before = cx.node.image();
         cx.node.create_on_demand(&["t"]).await.expect("is made");
         let key = TopicKey::Id(cx.node.image().topic("t").expect("was made").id);

@@ -34,9 +34,9 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeQuorumRequest)
     let topics = topics.collect();
     let image = cx.node.image();
     let members = status.iter().flat_map(|status| status.voters.union(&status.learners));
-    let nodes = members.map(|id| {
-        let (host, port) = cx.address_of(*id, &image);
-        ResponseNode { node_id: id.get(), listeners: vec![ResponseListener { name: "PLAINTEXT".to_owned(), host, port }] }
+    let nodes = members.filter_map(|id| {
+        let (host, port) = cx.address_of(*id, &image)?;
+        Some(ResponseNode { node_id: id.get(), listeners: vec![ResponseListener { name: cx.listener.name.clone(), host, port }] })
     });
     DescribeQuorumResponse { error_message: Some(String::new()), topics, nodes: nodes.collect(), ..DescribeQuorumResponse::default() }
 }

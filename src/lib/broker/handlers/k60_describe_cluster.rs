@@ -23,9 +23,9 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeClusterRequest
     }
     let image = cx.node.image();
     let shown = image.brokers().filter(|broker| !broker.fenced || request.include_fenced_brokers);
-    let brokers = shown.map(|broker| {
-        let (host, port) = cx.address_of(broker.id, &image);
-        ResponseBroker { broker_id: broker.id.get(), host, port: port.into(), rack: broker.rack.clone(), is_fenced: broker.fenced }
+    let brokers = shown.filter_map(|broker| {
+        let (host, port) = cx.address_of(broker.id, &image)?;
+        Some(ResponseBroker { broker_id: broker.id.get(), host, port: port.into(), rack: broker.rack.clone(), is_fenced: broker.fenced })
     });
     DescribeClusterResponse {
         endpoint_type: BROKERS,

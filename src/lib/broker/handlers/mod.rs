@@ -111,16 +111,17 @@ fn leader_endpoints<T>(cx: &Context, leaders: &BTreeSet<BrokerId>, made: impl Fn
     }
     let image = cx.node.image();
     let endpoint = |broker: &Broker| {
-        let (host, port) = cx.address_of(broker.id, &image);
-        made(broker.id.get(), host, i32::from(port), broker.rack.clone())
+        let (host, port) = cx.address_of(broker.id, &image)?;
+        Some(made(broker.id.get(), host, i32::from(port), broker.rack.clone()))
     };
-    leaders.iter().filter_map(|id| image.broker(*id)).map(endpoint).collect()
+    leaders.iter().filter_map(|id| image.broker(*id)).filter_map(endpoint).collect()
 }
 
 /// The node that clients are told is the controller: it, if they can reach it.
 fn controller_id(cx: &Context, image: &ClusterImage) -> i32 {
-    let reachable = cx.node.controller().filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
-    reachable.map_or(-1, BrokerId::get)
+    let serving = cx.node.controller().filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
+    // Any node hands on what is the controller's.
+    serving.map(|id| if cx.address_of(id, image).is_some() { id } else { cx.node.id() }).map_or(-1, BrokerId::get)
 }
 
 /// The code for a client that knows PRODUCER_FENCED from version `from` on: until then an old epoch was an old epoch.

@@ -17,7 +17,7 @@ use crate::controller::{
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::api::k30001_control::{
     Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, FirstCredential, Heartbeat, IsrMember, LATER,
-    NOT_CONTROLLER, PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
+    Listener, NOT_CONTROLLER, PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
 };
 use crate::wire::error::ErrorCode;
 
@@ -341,6 +341,7 @@ fn register_to_wire(registration: &Registration) -> Register {
             Logs::Bare(_) => LOGS_BARE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
+        listeners: registration.listeners.iter().map(|(name, at)| Listener { name: name.clone(), address: address_to_wire(at) }).collect(),
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
         min_in_sync: registration.min_in_sync.unwrap_or(0).cast_signed(),
@@ -402,6 +403,7 @@ fn registration_of(register: Register) -> Option<Registration> {
             epoch => BrokerEpoch::new(epoch).map_or(Logs::Unsure, Logs::Whole),
         },
         advertised: address(register.advertised),
+        listeners: register.listeners.into_iter().map(|Listener { name, address }| (name, (address.host, address.port))).collect(),
         internal: address(register.internal),
         rack: register.rack,
         min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| 0 < *min),

@@ -47,6 +47,8 @@ const LEAVE_MAX: Duration = Duration::from_millis(1_500);
 pub struct Reachable {
     /// What clients of other nodes are told of this one; none where it is alone, for then each is told the address that it reached.
     pub advertised: Option<(String, u16)>,
+    /// The same for each of its listeners, by name; the one above is that of the first.
+    pub listeners: BTreeMap<String, (String, u16)>,
     /// Where other nodes call.
     pub internal: Option<(String, u16)>,
 }
@@ -59,6 +61,7 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
         incarnation: node.quorum.incarnation(),
         logs: logs_of(node),
         advertised: reachable.advertised,
+        listeners: reachable.listeners,
         internal: reachable.internal,
         rack: node.settings().rack.clone(),
         min_in_sync: Some(

@@ -85,7 +85,15 @@ mod tests {
         let (id, index) = (|number: i32| BrokerId::new(number).expect("positive"), PartitionIndex::new(0).expect("positive"));
         let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: index };
         let in_sync = in_sync.iter().copied().map(id).collect();
-        let partition = PartitionInfo { index, leader: Some(id(leader)), epoch: None, replicas: Vec::new(), in_sync, offline: Vec::new() };
+        let partition = PartitionInfo {
+            index,
+            leader: Some(id(leader)),
+            has_hidden_leader: false,
+            epoch: None,
+            replicas: Vec::new(),
+            in_sync,
+            offline: Vec::new(),
+        };
         let (mut near, now) = (Near::default(), Instant::now());
         near.name(tp.clone(), id(2), now);
         near.follower(&tp, &partition, |_| is_there, now);

@@ -14,6 +14,7 @@ fn cluster(topic_id: u8, leaders: &[Option<i32>]) -> Cluster {
     let partition = |(number, leader): (i32, &Option<i32>)| PartitionInfo {
         index: PartitionIndex::new(number).expect("a number"),
         leader: leader.and_then(BrokerId::new),
+        has_hidden_leader: false,
         epoch: None,
         replicas: vec![],
         in_sync: vec![],

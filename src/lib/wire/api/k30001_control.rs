@@ -28,7 +28,10 @@ message! {
         rack: Option<String> => 0..; null 0..,
         short: Vec<ShortLog> => 0..; tag 0,
         min_in_sync: i32 => 0..; tag 1,
+        listeners: Vec<Listener> => 0..; tag 2,
     }
+    /// What the clients of one listener are told.
+    Listener { name: String => 0.., address: Address => 0.. }
     /// A partition of which a node that is registered has lost committed records, or holds none.
     ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
     /// A host and a port.

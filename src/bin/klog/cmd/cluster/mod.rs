@@ -124,11 +124,13 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
     for (keys, instead) in [
         (&["node.id", "broker.id", "controller.quorum.voters"][..], "nodes are numbered from 1, or as in the file of klog cluster up -f"),
         (&["log.dirs", "log.dir"], "klog cluster up --data DIR says where the data are"),
-        (&["listeners"], "klog cluster up --port says where nodes listen"),
     ] {
         for key in keys.iter().filter(|key| all().any(|settings| settings.contains_key(**key))) {
             talk.warn(format!("{key} does not count in a local cluster: {instead}"));
         }
+    }
+    if all().any(|settings| settings.contains_key("listeners")) {
+        talk.warn("the first address in listeners does not count in a local cluster: klog cluster up --port says where nodes listen");
     }
     let nodes_count = || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
     if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {

@@ -117,7 +117,7 @@ fn unset(matches: &ArgMatches, home: &Home) -> Result<Vec<String>, Failure> {
         kept.iter().any(|state| state.settings.contains_key(key) || state.nodes.iter().any(|node| node.settings.contains_key(key)))
     };
     let keys = texts(matches, "unset");
-    if let Some(unknown) = keys.iter().find(|key| config::key(Scope::Broker, key).is_none() && !is_kept(key)) {
+    if let Some(unknown) = keys.iter().find(|key| config::start_key(key).is_none() && !is_kept(key)) {
         let error = ConfigError::Unknown { scope: Scope::Broker, name: (*unknown).to_owned() };
         return Err(Failure::usage(error.to_string()));
     }

@@ -242,6 +242,7 @@ mod tests {
         let partition = |number| PartitionInfo {
             index: index(number),
             leader: Some(id).filter(|_| number < 2),
+            has_hidden_leader: false,
             epoch: None,
             replicas: Vec::new(),
             in_sync: Vec::new(),

@@ -1,14 +1,11 @@
 //! Kafka's keys for where a node listens, who it is and where its data lies, as the flags of `klog serve` that say the same.
 //! Must never know what a flag does.
 
-use klog::broker::security_protocol;
+use klog::broker::{is_controllers, protocol_of};
 use klog::config::Settings;
 
 use crate::exit::Failure;
 use crate::flags::items;
-
-/// The name of Kafka's listener where `listeners` is not set.
-const UNNAMED: &str = "PLAINTEXT";
 
 /// The flag that a key stands for and its value there, or why klog cannot do that. Nothing where the key is a setting like any other, or `set`
 /// holds its newer name, which counts. Listeners are not among them: other keys say what they are for ([`Listeners`]).
@@ -26,51 +23,45 @@ pub fn flag_of(key: &str, value: &str, set: &Settings) -> Option<(&'static str, 
 /// The addresses in `listeners` or `advertised.listeners`, each as `host:port`; the host may be empty.
 #[derive(Debug, Default)]
 pub struct Listeners {
-    /// The one for clients.
-    pub clients: Option<String>,
+    /// Those for clients, each behind its name.
+    pub clients: Vec<(String, String)>,
     /// The first that `controller.listener.names` names.
     pub controller: Option<String>,
 }
 
 impl Listeners {
-    /// Reads `key`. It is an error where it has several listeners for clients, or none, or one that is to speak otherwise than the node does.
+    /// Reads `key`. It is an error where it has no listener for clients, or a name twice.
     pub fn of(set: &Settings, key: &str) -> Result<Listeners, Failure> {
-        // The listener that Kafka has where none is named goes by the map, too.
-        if !set.contains_key("listeners") && !protocol_of(set, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
-            check_protocol(set, "listener.security.protocol.map", UNNAMED)?;
+        let mut read = Listeners::default();
+        let Some(list) = set.get(key) else { return Ok(read) };
+        for listener in items(list) {
+            let (name, address) = listener
+                .split_once("://")
+                .filter(|(name, _)| !name.is_empty())
+                .ok_or_else(|| Failure::usage(format!("'{listener}' in {key} is not NAME://HOST:PORT")))?;
+            if is_controllers(set, name) {
+                read.controller.get_or_insert_with(|| address.to_owned());
+            } else if read.address_of(name).is_some() {
+                return Err(Failure::usage(format!("{key} has two listeners that are named {name}"))
+                    .hint("each has a name of its own, and listener.security.protocol.map=NAME:PLAINTEXT,… says what it speaks"));
+            } else {
+                read.clients.push((name.to_owned(), address.to_owned()));
+            }
         }
-        let Some(list) = set.get(key) else { return Ok(Listeners::default()) };
-        let wrong = |listener: &str| Failure::usage(format!("'{listener}' in {key} is not NAME://HOST:PORT"));
-        let all: Vec<_> =
-            items(list).map(|listener| listener.split_once("://").ok_or_else(|| wrong(listener))).collect::<Result<_, _>>()?;
-        let is_controllers = |name: &str| items_of(set, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name));
-        let (controllers, clients): (Vec<_>, Vec<_>) = all.into_iter().partition(|(name, _)| is_controllers(name));
-        let [(name, address)] = clients[..] else {
-            return Err(Failure::usage(format!("{key} has {} listeners for clients, and a node has one: '{list}'", clients.len())).hint(
-                "keep one in listeners and in advertised.listeners, beside those of controller.listener.names; a node that is alone and \
-                 advertises nothing tells each client the address that it came to",
-            ));
-        };
-        check_protocol(set, key, name)?;
-        Ok(Listeners { clients: Some(address.to_owned()), controller: controllers.first().map(|(_, address)| (*address).to_owned()) })
+        if read.clients.is_empty() {
+            return Err(Failure::usage(format!("{key} has no listener for clients: '{list}'"))
+                .hint("every node of klog serves clients, so it needs one beside those of controller.listener.names"));
+        }
+        Ok(read)
+    }
+
+    /// The address of the listener for clients that has this name.
+    pub fn address_of(&self, name: &str) -> Option<&str> {
+        self.clients.iter().find(|(named, _)| named.eq_ignore_ascii_case(name)).map(|(_, address)| address.as_str())
     }
 }
 
-/// What a listener speaks goes by its name in Kafka. In klog other settings say that, and nobody is to listen without the TLS that was named.
-fn check_protocol(set: &Settings, key: &str, name: &str) -> Result<(), Failure> {
-    let (protocol, spoken) = (protocol_of(set, name), security_protocol(set));
-    if protocol.eq_ignore_ascii_case(spoken) {
-        return Ok(());
-    }
-    let meaning = if protocol == name { String::new() } else { format!(", which is to speak {protocol}") };
-    let hint = match protocol.eq_ignore_ascii_case(UNNAMED) {
-        true => "here ssl.keystore.location and sasl.enabled.mechanisms count wherever they are set: take them out",
-        false => "ssl.keystore.location makes it speak TLS, sasl.enabled.mechanisms ask for a login; --listen and --advertise take no name",
-    };
-    Err(Failure::usage(format!("{key} names {name}{meaning}, and this node's one listener is {spoken}")).hint(hint))
-}
-
-/// The same for what nodes say to each other, which is never in TLS.
+/// What nodes say to each other is never in TLS, and nobody is to start without the TLS that was named.
 pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
     for key in ["security.inter.broker.protocol", "inter.broker.listener.name", "controller.listener.names"] {
         if items_of(set, key).any(|name| protocol_of(set, name).to_ascii_uppercase().ends_with("SSL")) {
@@ -79,11 +70,6 @@ pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-fn protocol_of<'a>(set: &'a Settings, name: &'a str) -> &'a str {
-    let mut pairs = items_of(set, "listener.security.protocol.map").filter_map(|pair| pair.split_once(':'));
-    pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
 }
 
 /// Where Kafka would look for its controllers (KIP-853).
@@ -134,25 +120,18 @@ mod tests {
     }
 
     #[test]
-    fn one_listener_is_for_clients() {
+    fn listeners_are_for_clients_or_for_the_controller() {
         for (listeners, expected) in [
-            (" PLAINTEXT://[::1]:9092 ", "[::1]:9092 -"),
-            ("controller://a:2,PLAINTEXT://:1", ":1 a:2"),
-            ("OPEN://a:1,CONTROLLER://a:2", "a:1 a:2"),
-            ("SAFE://a:1", "names SAFE, which is to speak SSL"),
-            ("SSL://a:1", "names SSL, and"),
-            ("PLAINTEXT://a:1,OPEN://a:2", "2 listeners for clients"),
-            ("CONTROLLER://a:2", "0 listeners for clients"),
+            (" PLAINTEXT://[::1]:9092 ", r#"[("PLAINTEXT", "[::1]:9092")] None"#),
+            ("controller://a:2,PLAINTEXT://:1,OPEN://a:1", r#"[("PLAINTEXT", ":1"), ("OPEN", "a:1")] Some("a:2")"#),
+            ("OPEN://a:1,open://a:2", "two listeners that are named open"),
+            ("CONTROLLER://a:2", "no listener for clients"),
             ("a:1", "is not NAME://HOST:PORT"),
+            ("://a:1", "is not NAME://HOST:PORT"),
         ] {
-            let set = [
-                ("listeners", listeners),
-                ("controller.listener.names", "CONTROLLER"),
-                ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT, OPEN:PLAINTEXT,SAFE:SSL,SSL:SSL"),
-            ];
-            let shown = |address: Option<String>| address.unwrap_or_else(|| "-".to_owned());
+            let set = [("listeners", listeners), ("controller.listener.names", "CONTROLLER")];
             let got = match Listeners::of(&set.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), "listeners") {
-                Ok(Listeners { clients, controller }) => format!("{} {}", shown(clients), shown(controller)),
+                Ok(Listeners { clients, controller }) => format!("{clients:?} {controller:?}"),
                 Err(failure) => failure.message,
             };
             assert!(got.contains(expected), "{listeners}: {got}");

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{Scope, key, text, yaml};
+use klog::config::{start_key, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
@@ -21,7 +21,7 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
             let Err(why) = take(&entry.key, &entry.value) else { continue };
             let why = match entry.key.as_str() {
                 jaas if jaas.ends_with("sasl.jaas.config") => "klog takes no sasl.jaas.config: --first-user makes a user, klog user more",
-                known if entry.value.is_empty() && key(Scope::Broker, known).is_some() => &why,
+                known if entry.value.is_empty() && start_key(known).is_some() => &why,
                 _ if entry.is_named() && !entry.value.contains('=') => &why,
                 _ => "it is no setting that klog takes",
             };

@@ -397,6 +397,7 @@ pub mod tests {
         let partition = PartitionInfo {
             index: PartitionIndex::new(0).unwrap(),
             leader: Some(id(1)),
+            has_hidden_leader: false,
             epoch: None,
             replicas: vec![id(1), id(2)],
             in_sync: in_sync.iter().map(|number| id(*number)).collect(),

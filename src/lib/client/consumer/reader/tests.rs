@@ -291,6 +291,7 @@ fn a_follower_that_is_silent_is_not_waited_for() {
     let partition = PartitionInfo {
         index: tp.partition,
         leader: Some(leader),
+        has_hidden_leader: false,
         epoch: None,
         replicas: both.clone(),
         in_sync: both,

@@ -267,7 +267,15 @@ async fn records_that_wait_long_for_their_leader_are_told() {
     let (mut sender, tp) = sender();
     let (now, setback) = (Instant::now(), Arc::clone(&sender.accumulator.setback));
     let led_by = |sender: &Sender, leader| {
-        let partition = PartitionInfo { index: tp.partition, leader, epoch: None, replicas: vec![], in_sync: vec![], offline: vec![] };
+        let partition = PartitionInfo {
+            index: tp.partition,
+            leader,
+            has_hidden_leader: false,
+            epoch: None,
+            replicas: vec![],
+            in_sync: vec![],
+            offline: vec![],
+        };
         let topic = TopicInfo { name: tp.topic.clone(), id: None, internal: false, partitions: vec![partition] };
         let broker = BrokerInfo { id: id(1), address: "127.0.0.1:1".to_owned(), rack: None };
         sender.client.update(|cluster| {

@@ -1,0 +1,267 @@
+//! A node's listeners for clients (KIP-103): what each is called, what it speaks, and which settings hold there.
+//! Must never know a socket, or how a client logs in.
+
+use std::sync::Arc;
+
+use crate::access::SaslMechanism;
+use crate::config::{self, Settings};
+
+use super::connection::tls::{CLIENTS, OWN, Tls};
+use super::server::{Advertised, ServerConfig, StartError};
+
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+/// Kafka's name of the listener that nobody has named.
+const UNNAMED: &str = "PLAINTEXT";
+
+/// One listener for clients, as a node is started with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerConfig {
+    /// Its name, in either case of letters: a client is told where the other nodes have the listener of the same name. It speaks what
+    /// `listener.security.protocol.map` says of that name, or the protocol that the name is.
+    pub name: String,
+    /// See [`ServerConfig::listen`].
+    pub listen: String,
+    /// See [`ServerConfig::advertise`].
+    pub advertise: Option<Advertised>,
+}
+
+/// Why listeners and settings do not go together. No node is to start more open than either of them says.
+#[derive(Debug, thiserror::Error)]
+pub enum ListenerError {
+    /// Two have one name.
+    #[error("two listeners are named {name}: listener.security.protocol.map gives a protocol more names")]
+    Twice {
+        /// The name.
+        name: String,
+    },
+    /// Nothing says what one speaks.
+    #[error(
+        "listener {name} has no protocol: listener.security.protocol.map={name}:PLAINTEXT gives it one (or SSL, SASL_PLAINTEXT, SASL_SSL)"
+    )]
+    NoProtocol {
+        /// Its name.
+        name: String,
+    },
+    /// A setting is missing without which one cannot speak its protocol.
+    #[error("listener {name} is to speak {protocol}, which needs {key}")]
+    Lacks {
+        /// Its name.
+        name: String,
+        /// What it is to speak.
+        protocol: &'static str,
+        /// The setting.
+        key: &'static str,
+    },
+    /// A setting that protects would hold nowhere.
+    #[error("{key} is set, and holds for no listener: one has to speak {protocols}")]
+    Unused {
+        /// The setting, as it was given.
+        key: String,
+        /// Where it would hold.
+        protocols: &'static str,
+    },
+    /// A setting is for a listener that is not there.
+    #[error("{key} is for none of this node's listeners, which are {names}")]
+    NoSuch {
+        /// The setting, as it was given.
+        key: String,
+        /// Those that are there, with commas between them.
+        names: String,
+    },
+}
+
+/// What holds for the clients of one listener.
+pub struct Listener {
+    /// In upper case.
+    pub name: String,
+    /// What they are told of this node; without it what they reached.
+    pub advertise: Option<Advertised>,
+    /// How they log in; where there is no way they need not.
+    pub sasl: Vec<SaslMechanism>,
+    /// How they speak TLS; without it they do not.
+    pub tls: Option<Tls>,
+}
+
+impl Listener {
+    /// All of a node, in the order of [`ServerConfig::listeners`]. It counts what the node was started with, so that nobody locks all others
+    /// out while it runs. Blocks.
+    pub(super) fn read_all(config: &ServerConfig) -> Result<Vec<Arc<Listener>>, StartError> {
+        let read = |ListenerConfig { name, advertise, .. }| {
+            let (protocol, settings) = (Protocol::of(&config.settings, &name)?, settings_of(&config.settings, &name));
+            let sasl = if protocol.logs_in { sasl_of(&settings)? } else { Vec::new() };
+            let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
+            Ok(Arc::new(Listener { name, advertise, sasl, tls }))
+        };
+        config.listeners().into_iter().map(read).collect()
+    }
+
+    /// Whether a client there can be somebody: by a login, or by a certificate.
+    pub(super) fn knows_who(&self) -> bool {
+        !self.sasl.is_empty() || self.tls.as_ref().is_some_and(Tls::asks_clients)
+    }
+}
+
+impl ServerConfig {
+    /// All listeners for clients, that of `listen` first; the names are in upper case.
+    pub fn listeners(&self) -> Vec<ListenerConfig> {
+        let name = self.listener_name.clone().unwrap_or_else(|| unnamed(&self.settings).to_owned());
+        let first = ListenerConfig { name, listen: self.listen.clone(), advertise: self.advertise.clone() };
+        let all = [first].into_iter().chain(self.more_listeners.iter().cloned());
+        all.map(|listener| ListenerConfig { name: listener.name.to_ascii_uppercase(), ..listener }).collect()
+    }
+
+    /// Whether each listener has what its protocol needs, and each setting that protects holds somewhere.
+    pub fn check_listeners(&self) -> Result<(), ListenerError> {
+        let mut all: Vec<(String, Protocol)> = Vec::new();
+        for ListenerConfig { name, .. } in self.listeners() {
+            if all.iter().any(|(other, _)| *other == name) {
+                return Err(ListenerError::Twice { name });
+            }
+            let (protocol, settings) = (Protocol::of(&self.settings, &name)?, settings_of(&self.settings, &name));
+            for (key, is_needed) in [(OWN, protocol.has_tls), (MECHANISMS, protocol.logs_in)] {
+                if is_needed && !is_set(&settings, key) {
+                    return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });
+                }
+            }
+            all.push((name, protocol));
+        }
+        self.settings.iter().try_for_each(|(key, value)| check_use(&self.settings, &all, key, value))
+    }
+}
+
+/// Whether a setting holds for one of `all` listeners.
+fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: &str) -> Result<(), ListenerError> {
+    let (of, plain) = config::of_listener(key).map_or((None, key), |(name, plain)| (Some(name), plain));
+    if of.is_some_and(|name| is_controllers(settings, name)) {
+        return Ok(());
+    }
+    let meant: Vec<_> = all.iter().filter(|(name, _)| of.is_none_or(|of| of.eq_ignore_ascii_case(name))).collect();
+    if meant.is_empty() {
+        let names: Vec<&str> = all.iter().map(|(name, _)| name.as_str()).collect();
+        return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
+    }
+    let protocols = match (plain, value) {
+        (_, "") | (CLIENTS, "none") => return Ok(()),
+        (OWN, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
+        (CLIENTS, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL, with ssl.keystore.location",
+        (MECHANISMS, _) if !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
+        (_, _) => return Ok(()),
+    };
+    Err(ListenerError::Unused { key: key.to_owned(), protocols })
+}
+
+/// Whether `controller.listener.names` has that name: such a listener is not for clients.
+pub fn is_controllers(settings: &Settings, name: &str) -> bool {
+    items(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
+}
+
+/// Kafka's name of what the listener of that name speaks, as it is written: by `listener.security.protocol.map`, or the name itself.
+pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
+    let mut pairs = items(settings, "listener.security.protocol.map").filter_map(|pair| pair.split_once(':'));
+    pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
+}
+
+/// A listener that nobody has named is called as what the settings have it speak, unless the map says what Kafka's would.
+fn unnamed(settings: &Settings) -> &'static str {
+    match protocol_of(settings, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
+        true => Protocol { has_tls: is_set(settings, OWN), logs_in: is_set(settings, MECHANISMS) }.name(),
+        false => UNNAMED,
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Protocol {
+    has_tls: bool,
+    logs_in: bool,
+}
+
+impl Protocol {
+    fn of(settings: &Settings, name: &str) -> Result<Protocol, ListenerError> {
+        let mut all = [false, true].into_iter().flat_map(|has_tls| [false, true].map(|logs_in| Protocol { has_tls, logs_in }));
+        let found = all.find(|protocol| protocol.name().eq_ignore_ascii_case(protocol_of(settings, name)));
+        found.ok_or_else(|| ListenerError::NoProtocol { name: name.to_owned() })
+    }
+
+    fn name(self) -> &'static str {
+        match (self.has_tls, self.logs_in) {
+            (false, false) => "PLAINTEXT",
+            (false, true) => "SASL_PLAINTEXT",
+            (true, false) => "SSL",
+            (true, true) => "SASL_SSL",
+        }
+    }
+}
+
+/// The node's settings, and over them those for that listener alone.
+fn settings_of(settings: &Settings, name: &str) -> Settings {
+    let own = settings.iter().filter_map(|(key, value)| {
+        let (of, plain) = config::of_listener(key)?;
+        of.eq_ignore_ascii_case(name).then(|| (plain.to_owned(), value.clone()))
+    });
+    settings.clone().into_iter().chain(own).collect()
+}
+
+fn sasl_of(settings: &Settings) -> Result<Vec<SaslMechanism>, StartError> {
+    let no_such = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
+    let ways = items(settings, MECHANISMS).map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name)));
+    let ways: Vec<SaslMechanism> = ways.collect::<Result<_, _>>()?;
+    // Commas alone are a list that has lost its names, and no wish to let everybody in.
+    if ways.is_empty() { Err(no_such(&format!("'{}'", settings.get(MECHANISMS).map_or("", String::as_str)))) } else { Ok(ways) }
+}
+
+fn is_set(settings: &Settings, key: &str) -> bool {
+    settings.get(key).is_some_and(|value| !value.is_empty())
+}
+
+fn items<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    settings.get(key).into_iter().flat_map(|list| list.split(',')).map(str::trim).filter(|item| !item.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `names`: of the listeners; none leaves the one unnamed.
+    #[track_caller]
+    fn check(names: &str, set: &str, expected: &str) {
+        let mut names = names.split_whitespace().map(str::to_owned);
+        let mut config = ServerConfig { listener_name: names.next(), ..ServerConfig::default() };
+        config.more_listeners = names.map(|name| ListenerConfig { name, listen: String::new(), advertise: None }).collect();
+        set.split_whitespace().for_each(|setting| config::set(&mut config.settings, setting).expect("a setting"));
+        let names: Vec<_> = config.listeners().into_iter().map(|listener| listener.name).collect();
+        match config.check_listeners() {
+            Ok(()) => assert_eq!(names.join(" "), expected),
+            Err(error) => assert!(error.to_string().starts_with(expected) && expected.contains(' '), "{error}"),
+        }
+    }
+
+    #[test]
+    fn a_listener_without_a_name_speaks_what_is_set() {
+        check("", "", "PLAINTEXT");
+        check("", "sasl.enabled.mechanisms=PLAIN", "SASL_PLAINTEXT");
+        check("", "sasl.enabled.mechanisms=PLAIN ssl.keystore.location=f", "SASL_SSL");
+        check("", "listener.security.protocol.map=PLAINTEXT:SSL ssl.keystore.location=f", "PLAINTEXT");
+        check("", "listener.security.protocol.map=PLAINTEXT:SSL", "listener PLAINTEXT is to speak SSL, which needs ssl.keystore.location");
+        check("", "ssl.client.auth=required", "ssl.client.auth is set, and holds for no listener");
+    }
+
+    #[test]
+    fn no_node_is_more_open_than_was_said() {
+        let map = "listener.security.protocol.map=IN:PLAINTEXT,OUT:sasl_plaintext,ODD:TLS";
+        let with_map = |names, set: &str, expected| check(names, &format!("{map} {set}"), expected);
+        with_map("in Out", "sasl.enabled.mechanisms=PLAIN", "IN OUT");
+        with_map("in out", "listener.name.out.sasl.enabled.mechanisms=PLAIN", "IN OUT");
+        with_map("in out", "", "listener OUT is to speak SASL_PLAINTEXT, which needs sasl.enabled.mechanisms");
+        with_map("out", "sasl.enabled.mechanisms=PLAIN listener.name.out.sasl.enabled.mechanisms=", "listener OUT is to speak");
+        with_map("in SSL", "", "listener SSL is to speak SSL, which needs ssl.keystore.location");
+        with_map("in PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.enabled.mechanisms is set, and holds for no listener");
+        with_map("in", "ssl.keystore.location=f", "ssl.keystore.location is set, and holds for no listener");
+        let required = "ssl.keystore.location=f listener.name.in.ssl.client.auth=required";
+        with_map("in SSL", required, "listener.name.in.ssl.client.auth is set, and holds for no listener");
+        with_map("SSL", required, "listener.name.in.ssl.client.auth is for none of this node's listeners, which are SSL");
+        with_map("SSL", &format!("{required} controller.listener.names=IN"), "SSL");
+        with_map("in IN", "", "two listeners are named IN");
+        with_map("in odd", "", "listener ODD has no protocol");
+        with_map("other", "", "listener OTHER has no protocol");
+    }
+}

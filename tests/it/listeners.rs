@@ -1,0 +1,156 @@
+//! Several listeners for clients (KIP-103): each speaks its own protocol, and leads to its like on the other nodes.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::time::Duration;
+
+use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::wire::error::ErrorCode;
+
+use crate::place::{Did, Place};
+use crate::raw::Raw;
+use crate::replication::block;
+use crate::support::{LONG, Node, until};
+use crate::tls::{key_store, pem};
+use crate::trio::{Nodes, id};
+
+const MAP: &str = "listener.security.protocol.map=OUT:PLAINTEXT";
+
+/// Where the ready line says that a further listener is.
+fn address_in(ready_line: &str, name: &str) -> String {
+    ready_line.split(&format!("{name} on ")).nth(1).unwrap().split([',', ')']).next().unwrap().to_owned()
+}
+
+fn address_of(nodes: &Nodes, number: i32, listener: &str) -> String {
+    nodes.server(number).listeners().find(|(name, _)| *name == listener).unwrap().1.to_string()
+}
+
+fn metadata(address: &str, version: i16) -> MetadataResponse {
+    Raw::connect(address).unwrap().call(version, &MetadataRequest { topics: None, ..MetadataRequest::default() })
+}
+
+fn brokers(address: &str) -> BTreeMap<i32, String> {
+    metadata(address, 12).brokers.iter().map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port))).collect()
+}
+
+#[test]
+fn each_listener_speaks_its_own_protocol() {
+    let place = Place::new();
+    let settings = [
+        "listeners=IN://127.0.0.1:0,LOGIN://127.0.0.1:0,SAFE://127.0.0.1:0,TOLD://127.0.0.1:0".to_owned(),
+        "advertised.listeners=TOLD://kafka.example:19092".to_owned(),
+        "listener.security.protocol.map=IN:PLAINTEXT,LOGIN:SASL_PLAINTEXT,SAFE:SSL,TOLD:PLAINTEXT".to_owned(),
+        "sasl.enabled.mechanisms=SCRAM-SHA-256".to_owned(),
+        "listener.name.login.sasl.enabled.mechanisms=PLAIN".to_owned(),
+        format!("listener.name.safe.ssl.keystore.location={}", key_store(&place.path(""), "localhost")),
+    ];
+    let node = Node::start_with(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>());
+    let [login, safe, told] = ["LOGIN", "SAFE", "TOLD"].map(|name| address_in(node.ready_line(), name));
+    let klog = |address: &str, words: &str| {
+        let mut command = place.command(&words.split(' ').collect::<Vec<_>>());
+        Did::of(
+            &command.args(["-b", address]).envs(["KLOG_NEW_PASSWORD", "KLOG_SASL_PASSWORD"].map(|name| (name, "s3cret"))).output().unwrap(),
+        )
+    };
+    // There is no first user: who needs no login makes one.
+    klog(node.address(), "user create ann").good();
+    place.produce(&format!("t -b {}", node.address()), "a\n");
+    let ann = "-X security.protocol=SASL_PLAINTEXT -X sasl.username=ann -X sasl.mechanism";
+    assert_eq!(klog(&login, &format!("consume t -e {ann}=PLAIN")).good().stdout, "a\n");
+    klog(&login, &format!("consume t -e {ann}=SCRAM-SHA-256")).bad(1, &["PLAIN"]);
+    klog(&login, "consume t -e").bad(1, &["login"]);
+    let tls = format!("-X security.protocol=SSL -X ssl.ca.location={}", pem("ca"));
+    assert_eq!(klog(&safe, &format!("consume t -e -g g {tls}")).good().stdout, "a\n");
+    klog(&safe, "consume t -e").bad(1, &["SSL"]);
+    assert_eq!(brokers(&told), [(1, "kafka.example:19092".to_owned())].into());
+    let shown = klog(node.address(), "config get --broker 1 advertised.listeners").good().stdout;
+    assert!(shown.contains("TOLD://kafka.example:19092"), "{shown}");
+}
+
+#[test]
+fn connections_are_counted_over_all_listeners() {
+    let node = Node::start_with(&["--set", MAP, "--set", "listeners=PLAINTEXT://:0,OUT://127.0.0.1:0", "--set", "max.connections=1"]);
+    let mut first = Raw::connect(node.address()).unwrap();
+    first.call(12, &MetadataRequest::default());
+    node.has_said("further clients will wait");
+    let mut second = Raw::connect(&address_in(node.ready_line(), "OUT")).unwrap();
+    second.send(12, &MetadataRequest::default()).unwrap();
+    second.set_answer_max(Duration::from_millis(100));
+    assert!(second.read_frame().is_err(), "it waits until there is room");
+    drop(first);
+    second.set_answer_max(LONG);
+    assert!(second.read_frame().unwrap().is_some());
+}
+
+/// A listener is added node by node, so for a while some lack it.
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_are_told_of_the_listener_that_they_came_to() {
+    let (place, mut nodes) = (Place::new(), Nodes::prepare(3, &[MAP], "127.0.0.1"));
+    nodes.more_listeners = vec!["out"];
+    nodes.begin(1..=2).await;
+    nodes.more_listeners.clear();
+    nodes.begin(3..=3).await;
+    let of = |nodes: &Nodes, name: &str, last: i32| (1..=last).map(|number| (number, address_of(nodes, number, name))).collect();
+    let (first, out) = (address_of(&nodes, 1, "PLAINTEXT"), address_of(&nodes, 1, "OUT"));
+    for asked in [&first, &address_of(&nodes, 3, "PLAINTEXT")] {
+        until("all are named", LONG, || (brokers(asked) == of(&nodes, "PLAINTEXT", 3)).then_some(()));
+    }
+    assert_eq!(place.words(&format!("topic create t -p 3 -r 1 -b {out}")).good().stderr, "", "no leader is waited for in vain");
+    nodes.until(1, "it knows the topic", |node| node.image().topic("t").is_some()).await;
+    assert_eq!(brokers(&out), of(&nodes, "OUT", 2));
+    for (version, code) in [(12, ErrorCode::ListenerNotFound), (5, ErrorCode::LeaderNotAvailable)] {
+        let told = metadata(&out, version);
+        let leaders: BTreeMap<_, _> = told.topics[0].partitions.iter().map(|each| (each.leader_id, each.error_code)).collect();
+        assert_eq!(leaders, [(-1, code.code()), (1, 0), (2, 0)].into());
+        assert!([1, 2].contains(&told.controller_id), "{told:?}");
+    }
+    let mut client = Raw::connect(&out).unwrap();
+    assert_eq!(client.call(1, &DescribeClusterRequest::default()).brokers.len(), 2);
+    let keys = FindCoordinatorRequest { coordinator_keys: (0..50).map(|key| key.to_string()).collect(), ..Default::default() };
+    let mut expected: BTreeMap<i32, String> = of(&nodes, "OUT", 2);
+    expected.insert(-1, ":-1".to_owned());
+    until("the coordinators are there", LONG, || {
+        let found = client.call(4, &keys).coordinators.into_iter().map(|each| (each.node_id, format!("{}:{}", each.host, each.port)));
+        (found.collect::<BTreeMap<_, _>>() == expected).then_some(())
+    });
+    let notices = nodes.server(1).node().partitions.notices().take();
+    assert_eq!(notices.iter().filter(|line| line.contains("node 3 has no listener OUT")).count(), 1, "{notices:?}");
+
+    nodes.stop(3).await;
+    nodes.more_listeners = vec!["OUT"];
+    nodes.open(3).await;
+    until("the third is named", LONG, || (brokers(&out) == of(&nodes, "OUT", 3)).then_some(()));
+    place.produce(&format!("t -b {out} -X partitioner=random"), &"a\n".repeat(100));
+    assert_eq!(place.words(&format!("consume t -e -g g -b {out}")).good().stdout.lines().count(), 100);
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_cut_off_refuses_at_all_listeners_until_that_is_over() {
+    let mut nodes = Nodes::prepare(3, &[MAP, "broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=2000"], "127.0.0.1");
+    // Ports that are kept for the test: one that the system has chosen is free for anybody while nobody listens.
+    let kept = [(); 3].map(|()| crate::trio::Port::free());
+    nodes.more_listeners = vec!["OUT"];
+    nodes.more_addresses = (1..).zip(&kept).map(|(number, port)| (number, port.address())).collect();
+    nodes.begin(1..=3).await;
+    let addresses = ["PLAINTEXT", "OUT"].map(|name| address_of(&nodes, 2, name));
+    block(&nodes, 2, &[1, 3]);
+    for address in &addresses {
+        until("clients are refused", LONG, || {
+            TcpStream::connect(address).err().filter(|error| error.kind() == ErrorKind::ConnectionRefused)
+        });
+    }
+    nodes.heal(2);
+    nodes.until(2, "it serves again", |node| node.image().broker(id(2)).is_some_and(|broker| !broker.fenced)).await;
+    for address in &addresses {
+        until("it is named there", LONG, || {
+            let mut client = Raw::connect(address).ok()?;
+            client.send(1, &DescribeClusterRequest::default()).ok()?;
+            client.read_frame().ok()?
+        });
+    }
+    nodes.stop_all().await;
+}
