@@ -707,7 +707,7 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     ok(&from, &["topic", "config", "set", "later", "retention.ms=7200000", "segment.ms=7000"], b"");
     shown("later", "delete -1 7000");
     ok(&from, &["topic", "config", "unset", "unset", "retention.ms"], b"");
-    assert!(mirror.says.any(|line| line.contains("'unset' stays at retention.ms=-1")));
+    assert!(mirror.says.any(|line| line.contains("'unset' stays at retention.ms=-1") && line.contains(to.address())));
     ok(&from, &["topic", "config", "set", "week", "retention.ms=-1"], b"");
     shown("week", "delete -1 604800000");
 }

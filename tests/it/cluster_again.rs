@@ -544,3 +544,19 @@ fn a_node_that_was_paused_twice_takes_clients_again() {
         (0..3).try_for_each(|_| client.send(0, &ApiVersionsRequest::default()).and_then(|_| client.read_frame()).ok()?.map(drop))
     });
 }
+
+#[test]
+fn what_is_suggested_is_about_the_cluster_that_was_meant() {
+    let place = Place::new();
+    place.cluster("start --name stage 1").bad(1, &["klog cluster up --name stage starts"]);
+    fs::write(place.path("none.yaml"), "topics: {}").unwrap();
+    let apply = format!("topic apply -b 127.0.0.1:1 --prune -f {}", place.path("none.yaml").display());
+    place.words(&apply).bad(2, &["klog topic delete -b 127.0.0.1:1 -r"]);
+    assert!(!place.cluster("up -d stage -n 1 --port auto --set log.retention.hours=-1").good().stderr.contains("state file"));
+    place.cluster("down").good();
+    let file = place.clusters().join("stage/cluster.json");
+    fs::write(&file, "").unwrap();
+    place.cluster("up -d stage").bad(1, &["need their settings again"]);
+    fs::remove_file(&file).unwrap();
+    assert!(place.cluster("up -d stage --port auto").good().stderr.contains("need their settings again"));
+}

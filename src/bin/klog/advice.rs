@@ -58,6 +58,11 @@ pub fn is_at(brokers: Option<&str>, profile: Option<&str>, file: Option<&str>) {
     }
 }
 
+/// Whether a person has named the brokers: a local cluster is then not what advice is to be about.
+pub fn is_aimed() -> bool {
+    TYPED.get().is_some()
+}
+
 /// `text` with `--name`, `-b`, `--profile` or `-F` in each command that would go elsewhere without.
 pub fn aimed(text: &str) -> String {
     let Some(verb_at) = VERB_AT.get().filter(|_| text.contains("klog ")) else { return text.to_owned() };
@@ -75,7 +80,7 @@ pub fn aimed(text: &str) -> String {
 }
 
 /// A flag with its value behind a blank, as a shell takes it; nothing without a value.
-fn flag(flag: &str, value: Option<&str>) -> String {
+pub fn flag(flag: &str, value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!(" {flag} {}", word(value)))
 }
 

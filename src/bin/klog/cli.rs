@@ -369,6 +369,10 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
         match (verb.run, inner.subcommand()) {
             (Some(run), None) => {
                 rights::are_those_of(&path);
+                // Some advice is given before any broker is asked.
+                if matches!(aim_at(&path.join(" ")), (_, Aim::Brokers)) {
+                    crate::session::aim_advice(inner);
+                }
                 return run(inner, Talk::of(inner));
             }
             (Some(_) | None, Some(_)) | (None, None) => (verbs, at) = (verb.verbs, inner),

@@ -82,6 +82,14 @@ impl Session {
         Ok(Session { runtime, named, told_when_slow: None, client })
     }
 
+    /// The flag, behind a blank, by which a suggested command reaches these brokers: for a verb that has others, too.
+    pub fn flag(&self) -> String {
+        match &self.named.by {
+            By::Profile(name) => advice::flag("--profile", Some(name)),
+            By::Typed(_) | By::Environment | By::Local(_) | By::Nobody => advice::flag("-b", Some(&self.named.brokers)),
+        }
+    }
+
     /// Asks before something is destroyed, and says whose brokers would do it.
     pub fn confirm(&self, talk: Talk, question: &str, yes: bool) -> Result<(), Failure> {
         let Named { brokers, by, .. } = &self.named;
@@ -146,6 +154,10 @@ fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
 /// An error of brokers that were not typed says where they come from: an environment may be older than the cluster. A login that a profile
 /// has and that did not count may be what was missing.
 fn told(error: ClientError, named: &Named) -> anyhow::Error {
+    // The cluster to start is the one that is there: another would seem to have lost all topics.
+    if let (By::Nobody, ClientError::NoBroker { .. }, Ok(home)) = (&named.by, &error, cluster::Home::pick(None)) {
+        advice::is_about(&home, None, usual_brokers);
+    }
     let error = match named.by {
         By::Typed(_) | By::Nobody => error.into(),
         By::Environment | By::Profile(_) | By::Local(_) => anyhow::Error::from(error).context(named.by.to_string()),
@@ -239,8 +251,13 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
         Some(chosen) => chosen,
         None => (local(talk)?, None),
     };
-    advice::is_at(on_line.map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
+    aim_advice(matches);
     configure(matches, talk, Given { own, profile, password: password(), file }, named)
+}
+
+/// From here on suggested commands name the brokers as the command line does.
+pub fn aim_advice(matches: &ArgMatches) {
+    advice::is_at(typed_brokers(matches).map(|(brokers, _)| brokers), typed_profile(matches), client_file::typed(matches));
 }
 
 /// The brokers that the command line names itself, and by which flag.

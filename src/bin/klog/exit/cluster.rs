@@ -1,21 +1,26 @@
 //! What the errors of local clusters are called, and what can be done about them. It must never know which verb ran.
 
-use klog::cluster::{ClusterError, State};
+use klog::cluster::{ClusterError, DEFAULT_NAME, State};
 use klog::types::BrokerId;
 
 use super::{Failure, of_client};
-use crate::advice::word;
+use crate::advice::{self, word};
 
 /// The code of a node that did not start.
 pub const NOT_STARTED: &str = "node_not_started";
 
+/// What is lost with the state file of a cluster.
+pub const SETTINGS_GO: &str = "nodes that did not run need their settings again (--set or -f), or retention and access are the defaults";
+
 /// What to do where nobody is the controller.
-pub const NO_CONTROLLER: &str =
-    "a majority of the voters has to run and reach each other (one with a new disk does not count): klog cluster status shows them";
+pub fn way_to_controller() -> String {
+    let look = if advice::is_aimed() { "" } else { ": klog cluster status shows them" };
+    format!("a majority of the voters has to run and reach each other (one with a new disk does not count){look}")
+}
 
 /// No broker has found one in that time.
 pub fn no_controller(within: std::time::Duration) -> Failure {
-    Failure::failed("no_controller", format!("the brokers found no controller within {} s", within.as_secs_f64())).hint(NO_CONTROLLER)
+    Failure::failed("no_controller", format!("the brokers found no controller within {} s", within.as_secs_f64())).hint(way_to_controller())
 }
 
 /// How a node comes back that does not run.
@@ -27,6 +32,11 @@ fn way_back(id: BrokerId, is: State) -> Option<String> {
     }
 }
 
+/// The same for nodes of which it is not known why.
+fn ways_back(ids: &[BrokerId]) -> String {
+    format!("klog cluster start {0} first (klog cluster resume {0} if paused)", joined(ids, " "))
+}
+
 /// What a person or a script is told.
 pub fn failure(error: ClusterError) -> Failure {
     let message = error.to_string();
@@ -34,7 +44,10 @@ pub fn failure(error: ClusterError) -> Failure {
     match error {
         ClusterError::Name { .. } => Failure::usage(message),
         ClusterError::NoHome => failed("no_home").hint("HOME=DIR klog cluster … takes DIR/.local/share/klog/clusters"),
-        ClusterError::Unknown { known, .. } if known.is_empty() => failed("unknown_cluster").hint("klog cluster up starts one"),
+        ClusterError::Unknown { known, name } if known.is_empty() => {
+            let named = advice::flag("--name", Some(name.as_str()).filter(|name| *name != DEFAULT_NAME && !name.contains('/')));
+            failed("unknown_cluster").hint(format!("klog cluster up{named} starts one"))
+        }
         ClusterError::Unknown { known, .. } => failed("unknown_cluster").hint(format!("there are: {}", known.join(", "))),
         ClusterError::Several { .. } => Failure::usage(message).hint("--name NAME says which"),
         ClusterError::NoNode { known, .. } => failed("unknown_node").hint(format!("its nodes are {}", joined(&known, ","))),
@@ -49,11 +62,12 @@ pub fn failure(error: ClusterError) -> Failure {
         }
         ClusterError::PortKept { .. } => failed("port_kept").hint("klog cluster down first, then klog cluster up with the port"),
         ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
-        ClusterError::StateFile { path, .. } => {
-            failed("state_file").hint(format!("without {} klog cluster up finds nodes that run by themselves", path.display()))
-        }
+        ClusterError::StateFile { path, .. } => failed("state_file")
+            .hint(format!("with {} moved away klog cluster up finds the nodes and their data; {SETTINGS_GO}", path.display())),
         ClusterError::Description { .. } => Failure::usage(message),
-        ClusterError::PortTaken { .. } => failed("port_taken").hint("--port PORT takes others, --port auto those that are free"),
+        ClusterError::PortTaken { .. } => {
+            failed("port_taken").hint("klog cluster up --port PORT takes others, --port auto those that are free")
+        }
         ClusterError::DataTaken { holder: None, .. } => {
             failed("data_taken").hint("that process cannot be seen from here: end it in the container or sandbox where it was started")
         }
@@ -77,11 +91,9 @@ pub fn failure(error: ClusterError) -> Failure {
         ClusterError::NotMoved { id, .. } => {
             failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
         }
-        ClusterError::NoController { .. } => failed("no_controller").hint(NO_CONTROLLER),
-        ClusterError::NoMajority { down, .. } => {
-            failed("no_majority").hint(format!("klog cluster start {} first, or klog cluster heal", joined(&down, " ")))
-        }
-        ClusterError::TooFewVoters { down } => failed("no_majority").hint(format!("klog cluster start {} first", joined(&down, " "))),
+        ClusterError::NoController { .. } => failed("no_controller").hint(way_to_controller()),
+        ClusterError::NoMajority { down, .. } => failed("no_majority").hint(format!("{}, or klog cluster heal", ways_back(&down))),
+        ClusterError::TooFewVoters { down } => failed("no_majority").hint(ways_back(&down)),
         ClusterError::NotLetGo { id, .. } => {
             failed("not_let_go").hint(format!("klog cluster quorum shows who votes; klog cluster decommission {id} tries again"))
         }

@@ -8,7 +8,7 @@ use klog::cluster::{Cluster, ClusterState, NodeStatus, Partitions, Role, State, 
 use serde_json::{Value, json};
 
 use super::{failure, home, runtime};
-use crate::exit::cluster::NO_CONTROLLER;
+use crate::exit::cluster::way_to_controller;
 use crate::exit::{FAILED, Silent};
 use crate::output::{Talk, is_abandoned};
 use crate::report::{count_of, list_of, or_dash, size_of};
@@ -62,7 +62,7 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
         talk.note(format!("cluster '{name}' at {brokers}: {all}, {short_count} of them lack a replica{offline}"));
         let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
         if !status.nodes.iter().any(leads) {
-            talk.warn(format!("there is no controller, so nothing can be changed: {NO_CONTROLLER}"));
+            talk.warn(format!("there is no controller, so nothing can be changed: {}", way_to_controller()));
         }
     } else if status.nodes.iter().any(|node| node.pid.is_some()) {
         talk.warn("no node answers: they may be paused, cut off, or without a majority; klog cluster logs shows what they said");

@@ -37,6 +37,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     tell_overruled(&plan, talk);
     let dropped = dropped(&plan).join(", ");
     let detach = matches.get_flag("detach");
+    let has_lost_state = plan.home.exists() && plan.home.read().is_ok_and(|state| state.is_none());
     runtime()?.block_on(async {
         let mut ends = Ends::new()?;
         let began = Instant::now();
@@ -47,6 +48,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false => unless_kept(error, &plan.home, again),
         })?;
         tell(&up, began.elapsed(), talk)?;
+        if has_lost_state && matches!(up.came, Came::Started { .. }) {
+            talk.warn(format!("the cluster had no state file: {}", crate::exit::cluster::SETTINGS_GO));
+        }
         if !dropped.is_empty() {
             talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {dropped}"));
         }
@@ -77,7 +81,7 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         // All other verbs would go on to mean that one.
         (None, Some(folder)) if folder.contains('/') => {
             let failure = Failure::usage(format!("{} is the cluster in {folder}, as inside of klog cluster run", cluster::VARIABLE));
-            return Err(failure.hint("klog cluster start starts its nodes; klog cluster up NAME makes another").into());
+            return Err(failure.hint("klog cluster start N starts a node of it; klog cluster up NAME makes another").into());
         }
         (named, meant) => named.or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
     };
@@ -142,7 +146,11 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
             }
             talk.note(format!("cluster '{name}' is running already (node {})", list_of(state.ids())));
             if !paused.is_empty() {
-                talk.warn(format!("node {} is paused: klog cluster resume lets it go on", list_of(paused)));
+                talk.warn(format!(
+                    "node {} is paused: klog cluster resume {} lets it go on",
+                    list_of(paused),
+                    list_of(paused).replace(',', " ")
+                ));
             }
         }
     }
@@ -179,7 +187,9 @@ async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], ta
     // The cluster is up, whatever comes of this.
     if let Ok(Ok(differences)) = tokio::time::timeout(DIFFERENCES_MAX, asking).await {
         for difference in differences {
-            talk.warn(format!("{difference} is left as it is: up only makes topics, klog topic apply changes them"));
+            talk.warn(format!(
+                "{difference} is left as it is: up only makes topics, klog topic apply changes them by a file of topics: alone"
+            ));
         }
     }
 }

@@ -94,8 +94,8 @@ impl Mirror {
                 Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
                 Some(offset) if is_there(offset) => {}
                 Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
-                None if there.is_some() => self.talk.explain(too_old(group, &tp, committed.offset).message),
-                None => self.miss(Missing::Group(group.to_owned()), too_old(group, &tp, committed.offset)),
+                None if there.is_some() => self.talk.explain(self.too_old(group, &tp, committed.offset).message),
+                None => self.miss(Missing::Group(group.to_owned()), self.too_old(group, &tp, committed.offset)),
             }
         }
         if offsets.is_empty() {
@@ -138,10 +138,13 @@ impl Mirror {
         }
         Ok(why)
     }
-}
 
-fn too_old(group: &str, tp: &TopicPartition, at: Offset) -> Failure {
-    let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
-    Failure::failed("position_unknown", message)
-        .hint(format!("let it catch up in the source, or klog group reset {} in the target", word(group)))
+    fn too_old(&self, group: &str, tp: &TopicPartition, at: Offset) -> Failure {
+        let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
+        Failure::failed("position_unknown", message).hint(format!(
+            "let it catch up in the source, or klog group reset{} {} in the target",
+            self.to.flag(),
+            word(group)
+        ))
+    }
 }

@@ -69,7 +69,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if source.id.is_some() && source.id == target.id {
         return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one").into());
     }
-    let topics = chosen(matches, &source)?;
+    let topics = chosen(matches, &source, &from.flag())?;
     // Topics that are named may be deleted and come again; otherwise new ones may come, too.
     let open = texts(matches, "topic").is_empty() || matches.get_flag("regex");
     if open {
@@ -100,15 +100,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let topics = mirror.make_all(topics, &target)?;
     let named = |source: &Cluster| topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect();
-    let later: Later<'_> = &|source| if open { chosen(matches, source).unwrap_or_default() } else { named(source) };
+    let later: Later<'_> = &|source| if open { chosen(matches, source, "").unwrap_or_default() } else { named(source) };
     mirror.run(&topics, mirror.follows.then_some(later))
 }
 
-/// Topics by name or pattern; all but the brokers' own where none is named.
-fn chosen(matches: &ArgMatches, source: &Cluster) -> anyhow::Result<Vec<TopicInfo>> {
+/// Topics by name or pattern; all but the brokers' own where none is named. `flag` leads to the source.
+fn chosen(matches: &ArgMatches, source: &Cluster, flag: &str) -> anyhow::Result<Vec<TopicInfo>> {
     let named = texts(matches, "topic");
     let found = |fits: &dyn Fn(&TopicInfo) -> bool| source.topics.values().filter(|topic| fits(topic)).cloned().collect::<Vec<_>>();
-    let missing = |what: String| Failure::failed("unknown_topic", what).hint("klog topic list -b FROM shows what there is");
+    let missing = |what: String| Failure::failed("unknown_topic", what).hint(format!("klog topic list{flag} shows what there is"));
     if named.is_empty() || matches.get_flag("regex") {
         let patterns = patterns(&named)?;
         let topics = found(&|topic| {
@@ -466,7 +466,7 @@ impl Mirror {
         match noted {
             Ok(_) => failure.hint(FROM_ITS_START).into(),
             Err(error) => {
-                let reset = format!("klog group reset -b FROM {} -t TOPIC:PARTITION --to earliest", word(&self.name));
+                let reset = format!("klog group reset{} {} -t TOPIC:PARTITION --to earliest", self.from.flag(), word(&self.name));
                 failure.hint(format!("that could not be noted ({error:#}); the next run leaves them out without {reset}")).into()
             }
         }

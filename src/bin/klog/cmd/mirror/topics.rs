@@ -9,6 +9,7 @@ use klog::client::{
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::{Mirror, Missing, Settings, is_gone};
+use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
 use crate::cmd::topic::config::{DELETING, keeps_less};
@@ -81,7 +82,9 @@ impl Mirror {
         match self.create(new, true).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                 let failure = Failure::failed("topic_hidden", "it is there, and was not listed");
-                Err(failure.hint("it was made just now, or this user may not describe it (klog acl list)").into())
+                Err(failure
+                    .hint(format!("it was made just now, or this user may not describe it (klog acl list{})", self.to.flag()))
+                    .into())
             }
             checked => Ok(checked?),
         }
@@ -154,7 +157,9 @@ impl Mirror {
             }
             self.talk.warn(format!(
                 "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}: \
-                 klog topic config set changes it"
+                 klog topic config set{} {topic} {} changes it",
+                self.to.flag(),
+                word(&format!("{name}={source}"))
             ));
         }
         Ok(())
