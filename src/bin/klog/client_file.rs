@@ -9,7 +9,7 @@ use klog::client::{ClientConfig, ConfigError, oauth_module_properties};
 use klog::types::shown_key;
 
 use crate::exit::Failure;
-use crate::flags::texts;
+use crate::flags::{in_kafkas_words, typed_properties};
 use crate::output::Talk;
 use crate::profiles::Profile;
 use crate::text::properties::{self, Entry};
@@ -19,17 +19,6 @@ pub const BROKERS: &str = "bootstrap.servers";
 
 /// The one that names who is asked for tokens.
 const PROVIDER: &str = "sasl.oauthbearer.token.endpoint.url";
-
-/// librdkafka's names, each with Kafka's.
-const ALIASES: [(&str, &str); 7] = [
-    ("metadata.broker.list", BROKERS),
-    ("compression.codec", "compression.type"),
-    ("message.send.max.retries", "retries"),
-    ("message.timeout.ms", "delivery.timeout.ms"),
-    ("queue.buffering.max.ms", "linger.ms"),
-    ("request.required.acks", "acks"),
-    ("fetch.wait.max.ms", "fetch.max.wait.ms"),
-];
 
 /// Properties of which the last that is set counts.
 const SYNONYMS: &[&[&str]] = &[
@@ -81,14 +70,14 @@ impl ClientFile {
     /// Reads the one that was typed, and says what of it does not count. Without one there are no properties.
     pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<ClientFile> {
         let Some(path) = typed(matches) else { return Ok(ClientFile::default()) };
-        let entries: Vec<Entry> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(in_kafkas_words).collect();
+        let entries: Vec<Entry> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(renamed).collect();
         // As in Java, what a login module says counts less than a property of its own, wherever that stands.
         let (modules, others): (Vec<Entry>, _) = entries.into_iter().partition(|entry| oauth_module(&entry.key, &entry.value).is_some());
         let of_module = |Entry { line, key, value }: Entry| {
             oauth_module(&key, &value).into_iter().flatten().map(move |(key, value)| Entry { line, key: key.to_owned(), value })
         };
         let entries: Vec<Entry> = modules.into_iter().flat_map(of_module).chain(others).collect();
-        let typed: Vec<&str> = texts(matches, "property").into_iter().filter_map(|typed| Some(typed.split_once('=')?.0)).collect();
+        let typed: Vec<&str> = typed_properties(matches).map(|(key, _)| key).collect();
         let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let (mut probe, mut passed_over) = (ClientConfig::default(), Vec::new());
@@ -128,11 +117,9 @@ impl ClientFile {
     }
 }
 
-fn in_kafkas_words(Entry { line, key, value }: Entry) -> Entry {
-    let key = ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| (*name).to_owned());
-    // To librdkafka that is no limit.
-    let value = if key == "delivery.timeout.ms" && value == "0" { u32::MAX.to_string() } else { value };
-    Entry { line, key, value }
+fn renamed(Entry { line, key, value }: Entry) -> Entry {
+    let (key, value) = in_kafkas_words((&key, &value));
+    Entry { line, key: key.to_owned(), value: value.to_owned() }
 }
 
 /// What `probe` has taken of an entry; nothing where that is passed over. `codec` is the file's.

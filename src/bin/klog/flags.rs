@@ -21,9 +21,32 @@ pub fn names<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {
     texts(matches, name).into_iter().filter(|name| named.insert(*name)).collect()
 }
 
+/// librdkafka's names, each with Kafka's.
+const ALIASES: [(&str, &str); 7] = [
+    ("metadata.broker.list", "bootstrap.servers"),
+    ("compression.codec", "compression.type"),
+    ("message.send.max.retries", "retries"),
+    ("message.timeout.ms", "delivery.timeout.ms"),
+    ("queue.buffering.max.ms", "linger.ms"),
+    ("request.required.acks", "acks"),
+    ("fetch.wait.max.ms", "fetch.max.wait.ms"),
+];
+
+/// A client property and its value as Kafka's own client has them: who comes from kcat types those of librdkafka.
+pub fn in_kafkas_words<'a>((key, value): (&'a str, &'a str)) -> (&'a str, &'a str) {
+    let key = ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| name);
+    // To librdkafka that is no limit.
+    (key, if (key, value) == ("delivery.timeout.ms", "0") { "4294967295" } else { value })
+}
+
+/// The client properties of `-X`, in order; what is none is left out.
+pub fn typed_properties(matches: &ArgMatches) -> impl DoubleEndedIterator<Item = (&str, &str)> {
+    texts(matches, "property").into_iter().filter_map(|property| property.split_once('=')).map(in_kafkas_words)
+}
+
 /// What `-X` says last of a client property.
 pub fn property<'a>(matches: &'a ArgMatches, key: &str) -> Option<&'a str> {
-    texts(matches, "property").into_iter().rev().find_map(|property| property.strip_prefix(key)?.strip_prefix('='))
+    typed_properties(matches).rfind(|(typed, _)| *typed == key).map(|(_, value)| value)
 }
 
 /// A flag's value.

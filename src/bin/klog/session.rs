@@ -18,7 +18,7 @@ use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
 use crate::exit::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
-use crate::flags::{property, text, texts};
+use crate::flags::{in_kafkas_words, property, text, texts};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
 
@@ -295,6 +295,7 @@ pub fn config_of_own(matches: &ArgMatches, talk: Talk, brokers: &str, by: &str) 
     configure(matches, talk, given, Named::new(brokers, By::Typed(by.to_owned())))
 }
 
+const IDEMPOTENCE: &str = "enable.idempotence";
 const VERIFIES: &str = "enable.ssl.certificate.verification";
 
 /// What the environment gives.
@@ -337,10 +338,14 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         client.set(key, value)?;
     }
     for property in texts(matches, "property") {
-        let Some((key, value)) = property.split_once('=') else {
+        let Some((key, value)) = property.split_once('=').map(in_kafkas_words) else {
             return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
         };
         client.set(key, value)?;
+    }
+    // It holds for acks that come behind it, too: who has asked for it is not to lose it without a word.
+    if let Some(wanted) = property(matches, IDEMPOTENCE) {
+        client.set(IDEMPOTENCE, wanted)?;
     }
     // It may have been meant for other brokers, so a provider does not get it in place of a secret that was set.
     if let Some(password) = password.filter(|_| client.security.oauth.client_secret.reveal().is_empty()) {

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::advice::word;
 use crate::client_file::{BROKERS, ClientFile, oauth_module, replaces};
 use crate::exit::Failure;
-use crate::flags::{setting, text, texts};
+use crate::flags::{in_kafkas_words, setting, text, texts};
 use crate::output::Talk;
 use crate::profiles::Profiles;
 use crate::report::{Report, or_dash};
@@ -55,7 +55,10 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (brokers, by) = given.brokers_unless(session::typed_brokers(matches)).unzip();
     let mut probe = session::servers(brokers.unwrap_or("localhost"), by.unwrap_or_default())?;
     let typed: Vec<(&str, &str)> = texts(matches, "property").into_iter().map(setting).collect::<Result<_, _>>()?;
-    let typed = typed.into_iter().flat_map(|(key, value)| oauth_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
+    let typed = typed
+        .into_iter()
+        .map(in_kafkas_words)
+        .flat_map(|(key, value)| oauth_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
     let mut properties = Vec::new();
     for (key, value) in given.properties.iter().map(|(key, value)| (key.as_str(), value.clone())).chain(typed) {
         // A profile that no verb could use is refused when it is made.
@@ -108,7 +111,7 @@ pub fn unset(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Profiles::change(|file| {
         let known = unknown(file, name);
         let profile = file.profiles.get_mut(name).ok_or(known)?;
-        for key in texts(matches, "key") {
+        for (key, _) in texts(matches, "key").into_iter().map(|key| in_kafkas_words((key, ""))) {
             if profile.properties.remove(key).is_none() {
                 return Err(Failure::failed("unknown_property", format!("profile '{name}' has no property '{key}'")));
             }
