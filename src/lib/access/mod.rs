@@ -3,6 +3,7 @@
 
 mod acl;
 mod authorizer;
+mod jaas;
 mod quota;
 mod rates;
 mod sasl;
@@ -13,6 +14,7 @@ pub use acl::{
     ANY, Acl, AclError, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission, ResourceKind, Rule, USER_PREFIX,
 };
 pub use authorizer::{Acls, Asker, Authorizer};
+pub use jaas::jaas_options;
 pub use quota::{Named, Quota, QuotaEntity, QuotaError, QuotaKey};
 pub use rates::{Ledger, Quotas, Who, Windows};
 pub use sasl::{Login, LoginStep, Password, SaslMechanism};

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{LoginMechanism, SecurityConfig};
-use crate::access::{Password, SaslMechanism};
-
-type Options<'a> = BTreeMap<&'a str, String>;
+use crate::access::{Password, SaslMechanism, jaas_options};
 
 /// Properties, and the options of an `OAuthBearerLoginModule` that say the same: Kafka's own, and Strimzi's, which begin with `oauth.`.
 const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
@@ -21,7 +19,7 @@ const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
 /// The properties for which a value of `sasl.jaas.config` stands, where it is an `OAuthBearerLoginModule`. Whoever merges properties of
 /// several sources has to take these in its place, so that each setting has one name. An empty value takes a setting back.
 pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
-    let options = options(jaas).filter(|options| jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username"))?;
+    let options = jaas_options(jaas).filter(|options| jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username"))?;
     let mut said: BTreeMap<&str, String> =
         OAUTH_OPTIONS.iter().filter_map(|(key, names)| Some((*key, names.iter().find_map(|name| options.get(name))?.clone()))).collect();
     // One that says who the client is leaves nothing of who it was before.
@@ -39,7 +37,7 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
 impl SecurityConfig {
     /// `sasl.jaas.config`: `org.apache.kafka.….ScramLoginModule required username="…" password="…";`
     pub(in crate::client) fn set_jaas(&mut self, text: &str) -> Option<()> {
-        let mut options = options(text)?;
+        let mut options = jaas_options(text)?;
         self.username = options.remove("username")?;
         self.password = Password::new(options.remove("password")?);
         self.is_delegated = options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -48,44 +46,6 @@ impl SecurityConfig {
             self.mechanism.get_or_insert(LoginMechanism::Password(SaslMechanism::Plain));
         }
         Some(())
-    }
-}
-
-/// The options of a login module, as Kafka's `JaasConfig` reads them: of each name the last that stands neither in quotes nor in a comment.
-fn options(mut text: &str) -> Option<Options<'_>> {
-    let mut found = Options::new();
-    while let Some((before, rest)) = text.split_once('=') {
-        let comment = [("/*", "*/"), ("//", "\n")].into_iter().filter_map(|(begin, end)| Some((before.find(begin)?, end))).min();
-        if let Some((at, end)) = comment {
-            text = text[at + 2..].split_once(end).map_or("", |(_, rest)| rest);
-            continue;
-        }
-        let (value, rest) = option_value(rest.trim_start())?;
-        found.insert(before.split_whitespace().next_back().unwrap_or_default(), value);
-        text = rest;
-    }
-    Some(found)
-}
-
-/// The value with which `text` begins, with or without quotes, and what follows it.
-fn option_value(text: &str) -> Option<(String, &str)> {
-    let mut letters = text.chars();
-    let Some(quote) = letters.next().filter(|quote| matches!(quote, '"' | '\'')) else {
-        let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-        return Some((word.trim_end_matches(';').to_owned(), rest));
-    };
-    let mut value = String::new();
-    loop {
-        match letters.next()? {
-            '\\' => value.push(match letters.next()? {
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                other => other,
-            }),
-            letter if letter == quote => return Some((value, letters.as_str())),
-            letter => value.push(letter),
-        }
     }
 }
 
