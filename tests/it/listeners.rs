@@ -36,6 +36,13 @@ fn brokers(address: &str) -> BTreeMap<i32, String> {
     metadata(address, 12).brokers.iter().map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port))).collect()
 }
 
+/// Every password is the same.
+fn klog(place: &Place, address: &str, words: &str) -> Did {
+    let mut command = place.command(&words.split(' ').collect::<Vec<_>>());
+    command.args(["-b", address]).envs(["KLOG_NEW_PASSWORD", "KLOG_SASL_PASSWORD"].map(|name| (name, "s3cret")));
+    Did::of(&command.output().unwrap())
+}
+
 #[test]
 fn each_listener_speaks_its_own_protocol() {
     let place = Place::new();
@@ -49,12 +56,7 @@ fn each_listener_speaks_its_own_protocol() {
     ];
     let node = Node::start_with(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>());
     let [login, safe, told] = ["LOGIN", "SAFE", "TOLD"].map(|name| address_in(node.ready_line(), name));
-    let klog = |address: &str, words: &str| {
-        let mut command = place.command(&words.split(' ').collect::<Vec<_>>());
-        Did::of(
-            &command.args(["-b", address]).envs(["KLOG_NEW_PASSWORD", "KLOG_SASL_PASSWORD"].map(|name| (name, "s3cret"))).output().unwrap(),
-        )
-    };
+    let klog = |address: &str, words: &str| klog(&place, address, words);
     // There is no first user: who needs no login makes one.
     klog(node.address(), "user create ann").good();
     place.produce(&format!("t -b {}", node.address()), "a\n");
@@ -68,6 +70,31 @@ fn each_listener_speaks_its_own_protocol() {
     assert_eq!(brokers(&told), [(1, "kafka.example:19092".to_owned())].into());
     let shown = klog(node.address(), "config get --broker 1 advertised.listeners").good().stdout;
     assert!(shown.contains("TOLD://kafka.example:19092"), "{shown}");
+}
+
+/// As most setups for tests have it.
+#[test]
+fn a_login_module_says_who_logs_in_by_plain_at_its_listener() {
+    let place = Place::new();
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"own\" password=\"s3cret\"";
+    let settings = format!(
+        "listeners=A://:0,B://127.0.0.1:0\nlistener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT\n\
+         sasl.enabled.mechanisms=PLAIN\nlistener.name.a.plain.sasl.jaas.config={module} \\\n user_ann=\"s3cret\" user_eve=\"other\";\n"
+    );
+    let file = place.path("server.properties");
+    std::fs::write(&file, settings).unwrap();
+    let node = Node::start_with(&["-c", file.to_str().unwrap()]);
+    let (a, b) = (node.address(), address_in(node.ready_line(), "B"));
+    let as_user = |user: &str, address: &str, words: &str| {
+        klog(&place, address, &format!("{words} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username={user}"))
+    };
+    as_user("ann", a, "user create bob").good();
+    as_user("bob", &b, "topic list").good();
+    for (user, address) in [("bob", a), ("own", a), ("eve", a), ("ann", &b)] {
+        as_user(user, address, "topic list").bad(1, &["invalid credentials"]);
+    }
+    let shown = as_user("ann", a, "config get --broker 1 --json").good().stdout;
+    assert!(shown.contains("listeners") && !shown.contains("s3cret") && !node.stderr().contains("s3cret"), "{shown}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub use acl::{
     ANY, Acl, AclError, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission, ResourceKind, Rule, USER_PREFIX,
 };
 pub use authorizer::{Acls, Asker, Authorizer};
-pub use jaas::jaas_options;
+pub use jaas::{DeclaredUsers, PLAIN_MODULE, jaas_options};
 pub use quota::{Named, Quota, QuotaEntity, QuotaError, QuotaKey};
 pub use rates::{Ledger, Quotas, Who, Windows};
 pub use sasl::{Login, LoginStep, Password, SaslMechanism};

@@ -72,7 +72,7 @@ impl Mechanism {
         }
     }
 
-    fn mac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+    pub(super) fn mac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
         match self {
             Mechanism::Sha256 => mac_with(&keyed::<Hmac<Sha256>>(key), &[message]),
             Mechanism::Sha512 => mac_with(&keyed::<Hmac<Sha512>>(key), &[message]),
@@ -119,7 +119,7 @@ fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
 }
 
 /// Whether both are the same, in a time that does not tell where they differ.
-fn is_same(a: &[u8], b: &[u8]) -> bool {
+pub(super) fn is_same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
 }
 

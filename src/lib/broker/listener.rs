@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::access::SaslMechanism;
-use crate::config::{self, Settings};
+use crate::access::{DeclaredUsers, PLAIN_MODULE, SaslMechanism};
+use crate::config::{self, JAAS, Settings};
 
 use super::connection::tls::{CLIENTS, OWN, Tls};
 use super::server::{Advertised, ServerConfig, StartError};
@@ -60,6 +60,18 @@ pub enum ListenerError {
         /// Where it would hold.
         protocols: &'static str,
     },
+    /// A login module is for no mechanism, or for no listener: Kafka passes over it.
+    #[error("{key} would not count: users for PLAIN stand in listener.name.NAME.plain.{JAAS}")]
+    LooseModule {
+        /// The setting, as it was given.
+        key: String,
+    },
+    /// The login module for PLAIN is none that klog has, or cannot be read.
+    #[error("{JAAS} for PLAIN at listener {name} has to read: {PLAIN_MODULE} required user_NAME=\"PASSWORD\" …;")]
+    OtherModule {
+        /// The listener's name.
+        name: String,
+    },
     /// A setting is for a listener that is not there.
     #[error("{key} is for none of this node's listeners, which are {names}")]
     NoSuch {
@@ -78,6 +90,8 @@ pub struct Listener {
     pub advertise: Option<Advertised>,
     /// How they log in; where there is no way they need not.
     pub sasl: Vec<SaslMechanism>,
+    /// Who logs in by PLAIN there, in place of the cluster's users.
+    pub declared: Option<DeclaredUsers>,
     /// How they speak TLS; without it they do not.
     pub tls: Option<Tls>,
 }
@@ -89,10 +103,16 @@ impl Listener {
         let read = |ListenerConfig { name, advertise, .. }| {
             let (protocol, settings) = (Protocol::of(&config.settings, &name)?, settings_of(&config.settings, &name));
             let sasl = if protocol.logs_in { sasl_of(&settings)? } else { Vec::new() };
+            let declared = declared_in(&settings, &name)?.filter(|_| sasl.contains(&SaslMechanism::Plain));
             let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
-            Ok(Arc::new(Listener { name, advertise, sasl, tls }))
+            Ok(Arc::new(Listener { name, advertise, sasl, declared, tls }))
         };
         config.listeners().into_iter().map(read).collect()
+    }
+
+    /// Whether anybody gets in there while the cluster has no users.
+    pub(super) fn needs_no_users(&self) -> bool {
+        self.sasl.is_empty() || self.declared.as_ref().is_some_and(|users| !users.is_empty())
     }
 
     /// Whether a client there can be somebody: by a login, or by a certificate.
@@ -123,6 +143,7 @@ impl ServerConfig {
                     return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });
                 }
             }
+            declared_in(&settings, &name)?;
             all.push((name, protocol));
         }
         self.settings.iter().try_for_each(|(key, value)| check_use(&self.settings, &all, key, value))
@@ -140,11 +161,13 @@ fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: 
         let names: Vec<&str> = all.iter().map(|(name, _)| name.as_str()).collect();
         return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
     }
+    let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS);
     let protocols = match (plain, value) {
         (_, "") | (CLIENTS, "none") => return Ok(()),
+        (JAAS, _) => return Err(ListenerError::LooseModule { key: key.to_owned() }),
         (OWN, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
         (CLIENTS, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL, with ssl.keystore.location",
-        (MECHANISMS, _) if !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
+        (_, _) if is_of_login && !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
         (_, _) => return Ok(()),
     };
     Err(ListenerError::Unused { key: key.to_owned(), protocols })
@@ -199,6 +222,13 @@ fn settings_of(settings: &Settings, name: &str) -> Settings {
         of.eq_ignore_ascii_case(name).then(|| (plain.to_owned(), value.clone()))
     });
     settings.clone().into_iter().chain(own).collect()
+}
+
+/// The modules of other mechanisms declare nobody: the users of SCRAM are the cluster's, as in Kafka.
+fn declared_in(settings: &Settings, name: &str) -> Result<Option<DeclaredUsers>, ListenerError> {
+    let is_for_plain = |key: &str| key.strip_suffix(JAAS).is_some_and(|mechanism| mechanism.eq_ignore_ascii_case("plain."));
+    let module = settings.iter().find(|(key, text)| is_for_plain(key) && !text.is_empty());
+    module.map(|(_, text)| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
 }
 
 fn sasl_of(settings: &Settings) -> Result<Vec<SaslMechanism>, StartError> {
@@ -260,6 +290,19 @@ mod tests {
         with_map("in SSL", required, "listener.name.in.ssl.client.auth is set, and holds for no listener");
         with_map("SSL", required, "listener.name.in.ssl.client.auth is for none of this node's listeners, which are SSL");
         with_map("SSL", &format!("{required} controller.listener.names=IN"), "SSL");
+        let plain = "sasl.enabled.mechanisms=PLAIN";
+        with_map("in out", &format!("{plain} listener.name.out.scram-sha-256.sasl.jaas.config=m"), "IN OUT");
+        with_map(
+            "in out",
+            &format!("{plain} listener.name.out.plain.sasl.jaas.config=m"),
+            "sasl.jaas.config for PLAIN at listener OUT has to",
+        );
+        with_map(
+            "in out",
+            &format!("{plain} listener.name.in.gssapi.sasl.jaas.config=m"),
+            "listener.name.in.gssapi.sasl.jaas.config is set, and",
+        );
+        with_map("out", &format!("{plain} sasl.jaas.config=m"), "sasl.jaas.config would not count");
         with_map("in IN", "", "two listeners are named IN");
         with_map("in odd", "", "listener ODD has no protocol");
         with_map("other", "", "listener OTHER has no protocol");

@@ -170,7 +170,8 @@ pub enum StartError {
     },
     /// Everybody has to log in, and there is no user.
     #[error(
-        "sasl.enabled.mechanisms is set and there is no user, so nobody could log in: name the first one (klog serve --first-user NAME)"
+        "sasl.enabled.mechanisms is set and there is no user, so nobody could log in: name the first one, who may do everything \
+         (klog serve --first-user NAME), or declare some for PLAIN in listener.name.NAME.plain.sasl.jaas.config"
     )]
     NobodyCanLogIn,
     /// Settings contradict each other.

@@ -282,6 +282,7 @@ pub static KEYS: &[Key] = table! {
     Broker "replica.socket.timeout.ms" Int = "30000", ANY, fixed; "How long a follower waits for its leader, in milliseconds. klog has a limit of its own for each kind of question."
     Broker "request.timeout.ms" Int = "30000", ANY, fixed; "How long a node waits for another's answer, in milliseconds. klog has a limit of its own for each kind of question."
     Broker "sasl.enabled.mechanisms" List = "GSSAPI", ANY, fixed; "The SASL mechanisms that are offered. Set, clients have to log in, unless their listener is named and speaks no SASL; klog has PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512."
+    Broker "sasl.jaas.config" Password = null, ANY, fixed; "As listener.name.NAME.plain.sasl.jaas.config: a PlainLoginModule whose options user_NAME are the only users that log in there by PLAIN."
     Broker "sasl.mechanism.controller.protocol" Text = "GSSAPI", ANY, fixed; "How nodes log in at the controller. klog has the cluster's secret for that."
     Broker "sasl.mechanism.inter.broker.protocol" Text = "GSSAPI", ANY, fixed; "How nodes log in at each other. klog has the cluster's secret for that."
     Broker "security.inter.broker.protocol" Text = "PLAINTEXT", ANY, fixed; "The security protocol between nodes. klog's prove to each other that they know the cluster's secret, and speak no TLS: a node of a cluster does not start where this asks for that."

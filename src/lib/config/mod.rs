@@ -108,16 +108,19 @@ pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
     key.check(text)
 }
 
-/// The listener's name and the key in `listener.name.NAME.KEY`, where that key may be set for one listener (KIP-103): those of TLS, and
-/// `sasl.enabled.mechanisms`. Such a setting is given at a node's start alone.
+/// The key of a login module. A node takes it behind the names of a listener and a mechanism.
+pub const JAAS: &str = "sasl.jaas.config";
+
+/// The listener's name and the key in `listener.name.NAME.KEY`, where that key may be set for one listener (KIP-103): those of TLS,
+/// `sasl.enabled.mechanisms` and `MECHANISM.sasl.jaas.config`. Such a setting is given at a node's start alone.
 pub fn of_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, plain) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    (plain.starts_with("ssl.") || plain == "sasl.enabled.mechanisms").then_some((listener, plain))
+    (plain.starts_with("ssl.") || plain == "sasl.enabled.mechanisms" || plain.ends_with(JAAS)).then_some((listener, plain))
 }
 
 /// The key that a setting of a node's start is of, be it for the node or for one of its listeners.
 pub fn start_key(name: &str) -> Option<&'static Key> {
-    key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| plain))
+    key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| if plain.ends_with(JAAS) { JAAS } else { plain }))
 }
 
 /// Checks a setting of a node's start.

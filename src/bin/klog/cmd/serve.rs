@@ -364,7 +364,9 @@ fn can_elect(config: &ServerConfig, peers: &BTreeMap<BrokerId, String>) -> Resul
     match peers.len() {
         1 | 3 | 5 => Ok(()),
         _ if !peers.contains_key(&config.node_id) || klog::cluster::has_quorum(&config.data) => Ok(()),
-        count => Err(Failure::usage(format!("{count} nodes cannot elect: --peers names 1, 3 or 5; others join without being named"))),
+        count => Err(Failure::usage(format!(
+            "{count} nodes cannot elect: --peers or controller.quorum.voters names 1, 3 or 5; others join without being named"
+        ))),
     }
 }
 

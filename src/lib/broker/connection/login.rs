@@ -213,6 +213,9 @@ impl Visitor<'_> {
             }
             LoginStep::Proven(user, answer) => Ok((Some(user), answer.into())),
             LoginStep::Claimed(user, password) => {
+                if let Some(declared) = &self.cx.listener.declared {
+                    return if declared.has(&user, &password) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) };
+                }
                 // Who has changed the password for one mechanism means it: the one before is to let nobody in here.
                 let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
@@ -276,8 +279,8 @@ fn nonce() -> String {
 pub async fn first_user(node: &Arc<Node>) -> Result<(), StartError> {
     let has_users = || !node.image().access().credentials.is_empty();
     let Some(FirstUser { name, password }) = &node.config.first_user else {
-        // Users can be made through a listener that asks for no login.
-        let is_open = node.listeners.iter().any(|listener| listener.sasl.is_empty());
+        // Who gets in at one listener can make users for the others.
+        let is_open = node.listeners.iter().any(|listener| listener.needs_no_users());
         return if is_open || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
     };
     let failed = |why: String| StartError::Failed(format!("user '{name:.255}' cannot be made: {why}"));

@@ -21,6 +21,7 @@ use clap::ArgMatches;
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use klog::client::with_port;
 use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState};
+use klog::config;
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
@@ -113,7 +114,7 @@ fn count(matches: &ArgMatches) -> Result<Option<usize>, Failure> {
 /// Broker keys: those of a file, then those of the command line.
 fn settings(matches: &ArgMatches, mut settings: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, Failure> {
     for setting in texts(matches, "set") {
-        klog::config::set(&mut settings, setting).map_err(|error| Failure::usage(error.to_string()))?;
+        config::set(&mut settings, setting).map_err(|error| Failure::usage(error.to_string()))?;
     }
     Ok(settings)
 }
@@ -128,6 +129,9 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
         for key in keys.iter().filter(|key| all().any(|settings| settings.contains_key(**key))) {
             talk.warn(format!("{key} does not count in a local cluster: {instead}"));
         }
+    }
+    for key in all().flat_map(BTreeMap::keys).filter(|key| config::start_key(key).is_some_and(config::Key::is_sensitive)) {
+        talk.warn(format!("{key} does not count in a local cluster: the command line of a node would show it to everybody"));
     }
     if all().any(|settings| settings.contains_key("listeners")) {
         talk.warn("the first address in listeners does not count in a local cluster: klog cluster up --port says where nodes listen");

@@ -12,7 +12,7 @@ use crate::flags::items;
 pub fn flag_of(key: &str, value: &str, set: &Settings) -> Option<(&'static str, Result<String, String>)> {
     Some(match key {
         "node.id" => ("node-id", Ok(value.to_owned())),
-        "broker.id" if !set.contains_key("node.id") => ("node-id", Ok(value.to_owned())),
+        "broker.id" if value != "-1" && !set.contains_key("node.id") => ("node-id", Ok(value.to_owned())),
         "log.dirs" => ("data", only(value).map(str::to_owned)),
         "log.dir" if !set.contains_key("log.dirs") => ("data", only(value).map(str::to_owned)),
         "controller.quorum.voters" if items(value).next().is_some() => ("peers", Ok(value.to_owned())),
@@ -66,7 +66,7 @@ pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
     for key in ["security.inter.broker.protocol", "inter.broker.listener.name", "controller.listener.names"] {
         if items_of(set, key).any(|name| protocol_of(set, name).to_ascii_uppercase().ends_with("SSL")) {
             return Err(Failure::usage(format!("{key} asks for TLS between nodes, and klog has none there"))
-                .hint("without that key they know each other by the cluster's secret, and records travel in clear"));
+                .hint("with PLAINTEXT there (listener.security.protocol.map) they know each other by the cluster's secret, and records travel in clear"));
         }
     }
     Ok(())
@@ -101,6 +101,7 @@ mod tests {
         for (key, value, set, expected) in [
             ("broker.id", "2", &none, "node-id 2"),
             ("broker.id", "2", &newer, "nothing"),
+            ("broker.id", "-1", &none, "nothing"),
             ("log.dirs", "/data,", &newer, "data /data"),
             ("log.dirs", "/a,/b", &newer, "refused"),
             ("log.dirs", "", &newer, "refused"),

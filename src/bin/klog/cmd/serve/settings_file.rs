@@ -20,7 +20,8 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         for entry in properties::read(path).with_context(reading)? {
             let Err(why) = take(&entry.key, &entry.value) else { continue };
             let why = match entry.key.as_str() {
-                jaas if jaas.ends_with("sasl.jaas.config") => "klog takes no sasl.jaas.config: --first-user makes a user, klog user more",
+                // Who only takes it out has each node of a cluster run alone.
+                "zookeeper.connect" => "klog has no ZooKeeper: one node needs nothing in its place, several need controller.quorum.voters",
                 known if entry.value.is_empty() && start_key(known).is_some() => &why,
                 _ if entry.is_named() && !entry.value.contains('=') => &why,
                 _ => "it is no setting that klog takes",
