@@ -15,7 +15,7 @@ use crate::raw::Raw;
 use crate::replication::block;
 use crate::support::{LONG, Node, until};
 use crate::tls::{key_store, pem};
-use crate::trio::{Nodes, id};
+use crate::trio::{Nodes, Port, id};
 
 const MAP: &str = "listener.security.protocol.map=OUT:PLAINTEXT";
 
@@ -159,7 +159,7 @@ async fn clients_are_told_of_the_listener_that_they_came_to() {
 async fn a_node_that_is_cut_off_refuses_at_all_listeners_until_that_is_over() {
     let mut nodes = Nodes::prepare(3, &[MAP, "broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=2000"], "127.0.0.1");
     // Ports that are kept for the test: one that the system has chosen is free for anybody while nobody listens.
-    let kept = [(); 3].map(|()| crate::trio::Port::free());
+    let kept = [(); 3].map(|()| Port::free());
     nodes.more_listeners = vec!["OUT"];
     nodes.more_addresses = (1..).zip(&kept).map(|(number, port)| (number, port.address())).collect();
     nodes.begin(1..=3).await;
@@ -180,4 +180,20 @@ async fn a_node_that_is_cut_off_refuses_at_all_listeners_until_that_is_over() {
         });
     }
     nodes.stop_all().await;
+}
+
+#[test]
+fn a_paused_node_sends_on_the_clients_of_all_its_listeners() {
+    let (place, port) = (Place::new(), Port::free());
+    let (at, file) = (port.address().to_string(), place.path("cluster.yaml"));
+    let second = format!("{{listeners: 'PLAINTEXT://:1,OUT://{at}', listener.security.protocol.map: 'OUT:PLAINTEXT'}}");
+    std::fs::write(&file, format!("nodes: [{{id: 1}}, {{id: 2, settings: {second}}}, {{id: 3}}]")).unwrap();
+    place.cluster(&format!("up -d --port auto -f {}", file.display())).good();
+    let mut client = Raw::connect(&at).unwrap();
+    client.call(1, &DescribeClusterRequest::default());
+    place.cluster("pause 2").good();
+    assert_eq!(client.read_frame().unwrap(), None, "its connection is closed");
+    assert_eq!(TcpStream::connect(&at).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    place.cluster("resume 2").good();
+    until("it listens again", LONG, || TcpStream::connect(&at).ok());
 }

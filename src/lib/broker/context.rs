@@ -95,8 +95,11 @@ impl Context {
         if let Some(address) = broker.listeners.get(&self.listener.name) {
             return Some(address.clone());
         }
-        // Where there is no choice on either side, names need not agree; nor does an earlier version say any.
-        let has_no_choice = broker.listeners.is_empty() || (broker.listeners.len() == 1 && self.node.listeners.len() == 1);
+        // Where there is no choice on either side, names need not agree. An earlier version says none, and has what is the first one here.
+        let has_no_choice = match broker.listeners.len() {
+            0 => self.node.listeners.first().is_some_and(|first| first.name == self.listener.name),
+            count => count == 1 && self.node.listeners.len() == 1,
+        };
         if has_no_choice || self.inside || self.via.is_some() {
             return broker.advertised.clone();
         }
@@ -108,7 +111,7 @@ impl Context {
 
     /// Whether no other node is there, or to come, that would tell clients where this one is.
     fn is_alone(&self, image: &ClusterImage) -> bool {
-        image.brokers().len() <= 1 && self.node.config.cluster.as_ref().is_none_or(|cluster| cluster.voters.len() <= 1)
+        self.node.config.cluster.as_ref().is_none_or(|cluster| image.brokers().len() <= 1 && cluster.voters.len() <= 1)
     }
 
     /// The configured host and port, else those on which the client reached this node (D11).

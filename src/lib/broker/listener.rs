@@ -1,6 +1,7 @@
 //! A node's listeners for clients (KIP-103): what each is called, what it speaks, and which settings hold there.
 //! Must never know a socket, or how a client logs in.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, PLAIN_MODULE, SaslMechanism};
@@ -9,6 +10,7 @@ use crate::config::{self, JAAS, Settings};
 use super::connection::tls::{CLIENTS, OWN, Tls};
 use super::server::{Advertised, ServerConfig, StartError};
 
+const MAP: &str = "listener.security.protocol.map";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 /// Kafka's name of the listener that nobody has named.
 const UNNAMED: &str = "PLAINTEXT";
@@ -33,6 +35,12 @@ pub enum ListenerError {
     Twice {
         /// The name.
         name: String,
+    },
+    /// The map of protocols cannot be read in one way.
+    #[error("{MAP} has '{pair}': it takes NAME:PROTOCOL, and each name once")]
+    Map {
+        /// What is no pair, or the second one of its name.
+        pair: String,
     },
     /// Nothing says what one speaks.
     #[error(
@@ -73,7 +81,7 @@ pub enum ListenerError {
         name: String,
     },
     /// A setting is for a listener that is not there.
-    #[error("{key} is for none of this node's listeners, which are {names}")]
+    #[error("{key} is for none of this node's listeners, which a key calls {names}")]
     NoSuch {
         /// The setting, as it was given.
         key: String,
@@ -132,6 +140,7 @@ impl ServerConfig {
 
     /// Whether each listener has what its protocol needs, and each setting that protects holds somewhere.
     pub fn check_listeners(&self) -> Result<(), ListenerError> {
+        check_map(&self.settings)?;
         let mut all: Vec<(String, Protocol)> = Vec::new();
         for ListenerConfig { name, .. } in self.listeners() {
             if all.iter().any(|(other, _)| *other == name) {
@@ -153,12 +162,12 @@ impl ServerConfig {
 /// Whether a setting holds for one of `all` listeners.
 fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: &str) -> Result<(), ListenerError> {
     let (of, plain) = config::of_listener(key).map_or((None, key), |(name, plain)| (Some(name), plain));
-    if of.is_some_and(|name| is_controllers(settings, name)) {
-        return Ok(());
-    }
-    let meant: Vec<_> = all.iter().filter(|(name, _)| of.is_none_or(|of| of.eq_ignore_ascii_case(name))).collect();
+    let meant: Vec<_> = all.iter().filter(|(name, _)| of.is_none_or(|of| is_written_so(of, name))).collect();
     if meant.is_empty() {
-        let names: Vec<&str> = all.iter().map(|(name, _)| name.as_str()).collect();
+        if of.is_some_and(|name| is_controllers(settings, name)) {
+            return Ok(());
+        }
+        let names: Vec<String> = all.iter().map(|(name, _)| name.to_ascii_lowercase()).collect();
         return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
     }
     let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS);
@@ -173,6 +182,18 @@ fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: 
     Err(ListenerError::Unused { key: key.to_owned(), protocols })
 }
 
+/// In a key a listener's name has small letters. Kafka passes over any other, and goes by what is set for all.
+fn is_written_so(in_key: &str, name: &str) -> bool {
+    in_key == name.to_ascii_lowercase()
+}
+
+/// Whether the map says one thing of each name: what is passed over might be the TLS of a listener.
+fn check_map(settings: &Settings) -> Result<(), ListenerError> {
+    let mut names = BTreeSet::new();
+    let is_wrong = |pair: &&str| pair.split_once(':').is_none_or(|(name, _)| !names.insert(name.trim().to_ascii_uppercase()));
+    items(settings, MAP).find(is_wrong).map_or(Ok(()), |pair| Err(ListenerError::Map { pair: pair.to_owned() }))
+}
+
 /// Whether `controller.listener.names` has that name: such a listener is not for clients.
 pub fn is_controllers(settings: &Settings, name: &str) -> bool {
     items(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
@@ -180,7 +201,7 @@ pub fn is_controllers(settings: &Settings, name: &str) -> bool {
 
 /// Kafka's name of what the listener of that name speaks, as it is written: by `listener.security.protocol.map`, or the name itself.
 pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
-    let mut pairs = items(settings, "listener.security.protocol.map").filter_map(|pair| pair.split_once(':'));
+    let mut pairs = items(settings, MAP).filter_map(|pair| pair.split_once(':'));
     pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
 }
 
@@ -219,7 +240,7 @@ impl Protocol {
 fn settings_of(settings: &Settings, name: &str) -> Settings {
     let own = settings.iter().filter_map(|(key, value)| {
         let (of, plain) = config::of_listener(key)?;
-        of.eq_ignore_ascii_case(name).then(|| (plain.to_owned(), value.clone()))
+        is_written_so(of, name).then(|| (plain.to_owned(), value.clone()))
     });
     settings.clone().into_iter().chain(own).collect()
 }
@@ -288,7 +309,12 @@ mod tests {
         with_map("in", "ssl.keystore.location=f", "ssl.keystore.location is set, and holds for no listener");
         let required = "ssl.keystore.location=f listener.name.in.ssl.client.auth=required";
         with_map("in SSL", required, "listener.name.in.ssl.client.auth is set, and holds for no listener");
-        with_map("SSL", required, "listener.name.in.ssl.client.auth is for none of this node's listeners, which are SSL");
+        with_map("SSL", required, "listener.name.in.ssl.client.auth is for none of this node's listeners, which a key calls ssl");
+        with_map("SSL", "ssl.keystore.location=f listener.name.SSL.ssl.client.auth=none", "listener.name.SSL.ssl.client.auth is for none");
+        let own = "controller.listener.names=PLAINTEXT listener.name.plaintext.sasl.enabled.mechanisms=PLAIN";
+        check("", own, "listener.name.plaintext.sasl.enabled.mechanisms is set, and holds for no listener");
+        check("", "listener.security.protocol.map=X:PLAINTEXT,x:SSL", "listener.security.protocol.map has 'x:SSL'");
+        check("", "listener.security.protocol.map=PLAINTEXT=SSL", "listener.security.protocol.map has 'PLAINTEXT=SSL'");
         with_map("SSL", &format!("{required} controller.listener.names=IN"), "SSL");
         let plain = "sasl.enabled.mechanisms=PLAIN";
         with_map("in out", &format!("{plain} listener.name.out.scram-sha-256.sasl.jaas.config=m"), "IN OUT");

@@ -106,6 +106,12 @@ pub fn holder(port: u16) -> Option<i32> {
     processes.into_iter().find(|pid| sockets(*pid).iter().any(|(_, inode)| inodes.contains(inode)))
 }
 
+/// The ports on which a process listens.
+pub fn listened_on_by(pid: i32) -> Vec<u16> {
+    let own = sockets(pid);
+    listening().into_iter().filter(|(_, inode)| own.iter().any(|(_, own)| own == inode)).map(|(port, _)| port).collect()
+}
+
 /// The port behind a descriptor of a process, also while nobody can connect to it.
 pub fn port_of(process: &Process, descriptor: i32) -> Option<u16> {
     let socket = pidfd_getfd(process.handle().ok()??, descriptor, PidfdGetfdFlags::empty()).ok()?;

@@ -29,7 +29,9 @@ impl Cluster {
             return Ok(false);
         }
         let failed = |source| ClusterError::Io { path: format!("the sockets of process {}", process.pid).into(), source };
-        close_clients(&process, node.port).map(|()| true).map_err(failed)
+        // Its settings may name further listeners.
+        let more = ports::listened_on_by(process.pid).into_iter().filter(|port| *port != node.internal_port);
+        close_clients(&process, &more.chain([node.port]).collect::<Vec<_>>()).map(|()| true).map_err(failed)
     }
 
     /// Waits until some node counts this one among the living no more.
@@ -61,9 +63,9 @@ async fn does_without(other: &str, id: BrokerId) -> Option<bool> {
     Some(seen.brokers.iter().all(|broker| broker.broker_id != id.get()))
 }
 
-/// Closes what a paused process has open on a port: its listener, so that clients are refused and go elsewhere, and what it has accepted. The node
+/// Closes what a paused process has open on some ports: its listeners, so that clients are refused and go elsewhere, and what it has accepted. The node
 /// listens again when it goes on.
-fn close_clients(process: &Process, port: u16) -> io::Result<()> {
+fn close_clients(process: &Process, of_clients: &[u16]) -> io::Result<()> {
     let Some(handle) = process.handle()? else { return Ok(()) };
     let mut sockets = ports::sockets(process.pid);
     sockets.sort_unstable();
@@ -73,8 +75,8 @@ fn close_clients(process: &Process, port: u16) -> io::Result<()> {
             return Ok(());
         }
         let socket = TcpStream::from(pidfd_getfd(&handle, descriptor, PidfdGetfdFlags::empty())?);
-        // The listener has the lowest number, so nobody comes back in between. A socket of another family has no such address.
-        if socket.local_addr().is_ok_and(|local| local.port() == port) {
+        // Listeners have the lowest numbers, so nobody comes back in between. A socket of another family has no such address.
+        if socket.local_addr().is_ok_and(|local| of_clients.contains(&local.port())) {
             // One that its client has closed meanwhile is what was wanted.
             socket.shutdown(Shutdown::Both).unwrap_or_default();
         }

@@ -218,6 +218,7 @@ struct Joining {
 /// Takes of Kafka's listeners what no flag has said since of the first one. That of its controller is where other nodes connect, if there are any.
 fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
     let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
+    bound.check_controller(&config.settings)?;
     if given.peers.is_none() {
         check_alone(&config.settings, &bound, &told)?;
     }
@@ -564,6 +565,9 @@ mod tests {
         check(&format!("{both} --set advertised.listeners=OUT://b:2 --listen a:1 --advertise a:2"), "IN a:1 a:2, OUT *:9092 b:2");
         check(&format!("{both} --set advertised.listeners=OUT://:9092"), "IN kafka:29092 -, OUT *:9092 -");
         check(&format!("{both} --set advertised.listeners=SSL://a:1"), "advertised.listeners names SSL, and listeners does not");
+        let unnamed = "controller.listener.names does not name the controller's listener, which would take clients";
+        check(&format!("{both} --set process.roles=broker,controller"), unnamed);
+        check("--set listeners=IN://a:1,CONTROLLER://a:2 --set controller.listener.names=CONTROLER", unnamed);
         check("--set listeners=IN://a:1,OUT://b", "'b' is not HOST:PORT (in listeners)");
         check("--set advertised.listeners=OUT://b:2", "OUT 127.0.0.1:9092 b:2");
         check("--set advertised.listeners=OUT://b:2,IN://a:1", "advertised.listeners names IN, and listeners does not");

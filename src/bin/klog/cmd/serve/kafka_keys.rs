@@ -55,6 +55,16 @@ impl Listeners {
         Ok(read)
     }
 
+    /// Fails where one of several for clients may be meant for the controller: it would let clients in that the others keep out.
+    pub fn check_controller(&self, set: &Settings) -> Result<(), Failure> {
+        let lacks_one = self.controller.is_none() && items_of(set, "process.roles").any(|role| role == "controller");
+        if 1 < self.clients.len() && (lacks_one || self.address_of("CONTROLLER").is_some()) {
+            return Err(Failure::usage("controller.listener.names does not name the controller's listener, which would take clients")
+                .hint("controller.listener.names=NAME says which of listeners that is"));
+        }
+        Ok(())
+    }
+
     /// The address of the listener for clients that has this name.
     pub fn address_of(&self, name: &str) -> Option<&str> {
         self.clients.iter().find(|(named, _)| named.eq_ignore_ascii_case(name)).map(|(_, address)| address.as_str())
