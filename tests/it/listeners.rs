@@ -197,3 +197,20 @@ fn a_paused_node_sends_on_the_clients_of_all_its_listeners() {
     place.cluster("resume 2").good();
     until("it listens again", LONG, || TcpStream::connect(&at).ok());
 }
+
+#[test]
+fn no_slip_in_a_file_shows_a_login_module() {
+    let place = Place::new();
+    let module = r#"listener.name.a.plain.sasl.jaas.config=m required user_a="s3cret";"#;
+    for (name, text) in [
+        ("a.yaml", format!("{{{module}}}")),
+        ("b.yaml", format!("num.partitions: 3\n  {module}")),
+        ("a.properties", format!("sasl.enabled.mechanisms=PLAIN\\\n{module}")),
+        ("b.properties", format!("listeners=\\\n{module}")),
+    ] {
+        std::fs::write(place.path(name), text).unwrap();
+        let refused =
+            place.words(&format!("serve --listen 127.0.0.1:0 --data {} -c {}", place.path("d").display(), place.path(name).display()));
+        assert!(!refused.bad(2, &[name]).stderr.contains("s3cret"), "{name}");
+    }
+}

@@ -1,6 +1,7 @@
 //! Login modules as `sasl.jaas.config` has them. Must never know whose setting that is.
 
 use std::collections::BTreeMap;
+use std::str::Chars;
 
 use super::Password;
 use super::scram::{Mechanism, is_same};
@@ -13,12 +14,17 @@ pub const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLogi
 pub struct DeclaredUsers(BTreeMap<String, Password>);
 
 impl DeclaredUsers {
-    /// None where it is another module, or cannot be read. `username` and `password` are how a broker of Kafka's logs in at others, and
-    /// declare nobody.
+    /// None where it is anything but that one module, whole: a password that is read otherwise than it was meant may be a short one, and a
+    /// user may have been commented out. `username` and `password` are how a broker of Kafka's logs in at others, and declare nobody.
     pub fn read(jaas: &str) -> Option<DeclaredUsers> {
-        let options = jaas_options(jaas).filter(|_| jaas.split_whitespace().next() == Some(PLAIN_MODULE))?;
-        let user = |(name, password): (&str, String)| Some((name.strip_prefix("user_")?.to_owned(), Password::new(password)));
-        Some(DeclaredUsers(options.into_iter().filter_map(user).collect()))
+        let tokens = tokens(jaas)?;
+        let [Token::Text(module), Token::Text(_flag), options @ .., Token::End] = &tokens[..] else { return None };
+        let mut users = BTreeMap::new();
+        for option in options.chunks(3) {
+            let [Token::Text(name), Token::Is, Token::Text(password)] = option else { return None };
+            users.extend(name.strip_prefix("user_").map(|user| (user.to_owned(), Password::new(password))));
+        }
+        (module == PLAIN_MODULE).then_some(DeclaredUsers(users))
     }
 
     /// Whether there are none.
@@ -33,8 +39,40 @@ impl DeclaredUsers {
     }
 }
 
-/// The options of a login module, as Kafka's `JaasConfig` reads them: of each name the last that stands neither in quotes nor in a comment.
-/// None where a quote is not closed.
+enum Token {
+    /// A word, or what stood in quotes.
+    Text(String),
+    Is,
+    End,
+}
+
+/// As Java's `StreamTokenizer` finds them for Kafka's `JaasConfig`: one slash begins a comment. None where there is any other sign.
+fn tokens(mut text: &str) -> Option<Vec<Token>> {
+    let is_of_word = |letter: char| letter.is_alphanumeric() || "._-$".contains(letter);
+    let mut found = Vec::new();
+    while let Some(first) = text.chars().next() {
+        let behind = &text[first.len_utf8()..];
+        let (token, rest) = match first {
+            '=' => (Some(Token::Is), behind),
+            ';' => (Some(Token::End), behind),
+            '/' if behind.starts_with('*') => (None, behind[1..].split_once("*/")?.1),
+            '/' => (None, behind.split_once(['\n', '\r']).map_or("", |(_, rest)| rest)),
+            '"' | '\'' => option_value(text).map(|(value, rest)| (Some(Token::Text(value)), rest))?,
+            _ if first.is_whitespace() => (None, behind),
+            _ if is_of_word(first) => {
+                let (word, rest) = text.split_at(text.find(|letter| !is_of_word(letter)).unwrap_or(text.len()));
+                (Some(Token::Text(word.to_owned())), rest)
+            }
+            _ => return None,
+        };
+        found.extend(token);
+        text = rest;
+    }
+    Some(found)
+}
+
+/// The options of a client's login module, also where Kafka would find fault with it: of each name the last that stands neither in quotes
+/// nor in a comment. None where a quote is not closed.
 pub fn jaas_options(mut text: &str) -> Option<BTreeMap<&str, String>> {
     let mut found = BTreeMap::new();
     while let Some((before, rest)) = text.split_once('=') {
@@ -64,6 +102,11 @@ fn option_value(text: &str) -> Option<(String, &str)> {
                 'n' => '\n',
                 'r' => '\r',
                 't' => '\t',
+                'a' => '\x07',
+                'b' => '\x08',
+                'f' => '\x0c',
+                'v' => '\x0b',
+                first @ '0'..='7' => octal(first, &mut letters)?,
                 other => other,
             }),
             letter if letter == quote => return Some((value, letters.as_str())),
@@ -72,18 +115,36 @@ fn option_value(text: &str) -> Option<(String, &str)> {
     }
 }
 
+/// The letter that up to three octal digits stand for, up to 377.
+fn octal(first: char, letters: &mut Chars<'_>) -> Option<char> {
+    let more_count = letters.clone().take(if first <= '3' { 2 } else { 1 }).take_while(|letter| letter.is_digit(8)).count();
+    let digits: String = [first].into_iter().chain(letters.take(more_count)).collect();
+    u8::from_str_radix(&digits, 8).ok().map(char::from)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// What is expected is what `JaasContext.loadServerContext` of Kafka 4.3.1 makes of each.
     #[test]
-    fn only_options_for_users_declare_any() {
-        let text = format!(r#"{PLAIN_MODULE} required username="a" password="p" user_b="q r" /* user_c="s" */ user_d=t;"#);
-        let users = DeclaredUsers::read(&text).expect("the module");
-        for (user, password, is_in) in [("a", "p", false), ("b", "q r", true), ("b", "q", false), ("c", "s", false), ("d", "t", true)] {
-            assert_eq!(users.has(user, &Password::new(password)), is_in, "{user}");
+    fn users_are_read_as_kafka_reads_them_or_not_at_all() {
+        for (options, expected) in [
+            (r#"username="a" password="p" user_b="q r" /* user_c="s" */ user_d=t;"#, Some("b=q r d=t")),
+            ("user_a='p'\n / user_old='q'\n user_b = /*c*/ 'r' ; // end", Some("a=p b=r")),
+            (r#""user_a@x.com"="p\101\b\"" user_b.c-d="q"user_e="";"#, Some("a@x.com=pA\x08\" b.c-d=q e=")),
+            (";", Some("")),
+            (r#"user_a="p" # user_old="q";"#, None),
+            ("user_a=my long phrase;", None),
+            (r#"user_a="ab"cd";"#, None),
+            (r#"user_a= user_b="q";"#, None),
+            (r#"user_a="p"; user_b="q";"#, None),
+            (r#"user_a="p""#, None),
+        ] {
+            let shown = |users: DeclaredUsers| users.0.iter().map(|(user, password)| format!("{user}={}", password.reveal())).collect();
+            let read: Option<Vec<String>> = DeclaredUsers::read(&format!("{PLAIN_MODULE} required {options}")).map(shown);
+            assert_eq!(read.map(|users| users.join(" ")).as_deref(), expected, "{options}");
         }
-        assert!(DeclaredUsers::read(&text.replace("org.apache", "com.example")).is_none());
-        assert!(DeclaredUsers::read(&format!("{PLAIN_MODULE} required user_a=\"p;")).is_none());
+        assert!(DeclaredUsers::read("com.example.PlainLoginModule required;").is_none());
     }
 }

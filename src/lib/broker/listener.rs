@@ -1,7 +1,6 @@
 //! A node's listeners for clients (KIP-103): what each is called, what it speaks, and which settings hold there.
 //! Must never know a socket, or how a client logs in.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, PLAIN_MODULE, SaslMechanism};
@@ -12,6 +11,8 @@ use super::server::{Advertised, ServerConfig, StartError};
 
 const MAP: &str = "listener.security.protocol.map";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
+/// What may stand before [`JAAS`]. A module that is passed over for a slip there would leave PLAIN to all of the cluster's users.
+const OF_MODULES: [&str; 5] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer.", "gssapi."];
 /// Kafka's name of the listener that nobody has named.
 const UNNAMED: &str = "PLAINTEXT";
 
@@ -37,9 +38,9 @@ pub enum ListenerError {
         name: String,
     },
     /// The map of protocols cannot be read in one way.
-    #[error("{MAP} has '{pair}': it takes NAME:PROTOCOL, and each name once")]
+    #[error("{MAP} has '{pair}': it takes NAME:PROTOCOL, and one protocol for each name")]
     Map {
-        /// What is no pair, or the second one of its name.
+        /// What is no pair, or says otherwise than the first of its name.
         pair: String,
     },
     /// Nothing says what one speaks.
@@ -173,7 +174,9 @@ fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: 
     let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS);
     let protocols = match (plain, value) {
         (_, "") | (CLIENTS, "none") => return Ok(()),
-        (JAAS, _) => return Err(ListenerError::LooseModule { key: key.to_owned() }),
+        (_, _) if plain.strip_suffix(JAAS).is_some_and(|mechanism| !OF_MODULES.contains(&mechanism)) => {
+            return Err(ListenerError::LooseModule { key: key.to_owned() });
+        }
         (OWN, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
         (CLIENTS, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL, with ssl.keystore.location",
         (_, _) if is_of_login && !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
@@ -189,8 +192,9 @@ fn is_written_so(in_key: &str, name: &str) -> bool {
 
 /// Whether the map says one thing of each name: what is passed over might be the TLS of a listener.
 fn check_map(settings: &Settings) -> Result<(), ListenerError> {
-    let mut names = BTreeSet::new();
-    let is_wrong = |pair: &&str| pair.split_once(':').is_none_or(|(name, _)| !names.insert(name.trim().to_ascii_uppercase()));
+    let is_wrong = |pair: &&str| {
+        pair.split_once(':').is_none_or(|(name, protocol)| !protocol_of(settings, name.trim()).eq_ignore_ascii_case(protocol.trim()))
+    };
     items(settings, MAP).find(is_wrong).map_or(Ok(()), |pair| Err(ListenerError::Map { pair: pair.to_owned() }))
 }
 
@@ -247,9 +251,8 @@ fn settings_of(settings: &Settings, name: &str) -> Settings {
 
 /// The modules of other mechanisms declare nobody: the users of SCRAM are the cluster's, as in Kafka.
 fn declared_in(settings: &Settings, name: &str) -> Result<Option<DeclaredUsers>, ListenerError> {
-    let is_for_plain = |key: &str| key.strip_suffix(JAAS).is_some_and(|mechanism| mechanism.eq_ignore_ascii_case("plain."));
-    let module = settings.iter().find(|(key, text)| is_for_plain(key) && !text.is_empty());
-    module.map(|(_, text)| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
+    let module = settings.get(&format!("plain.{JAAS}")).filter(|text| !text.is_empty());
+    module.map(|text| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
 }
 
 fn sasl_of(settings: &Settings) -> Result<Vec<SaslMechanism>, StartError> {
@@ -329,6 +332,11 @@ mod tests {
             "listener.name.in.gssapi.sasl.jaas.config is set, and",
         );
         with_map("out", &format!("{plain} sasl.jaas.config=m"), "sasl.jaas.config would not count");
+        for mechanism in ["plian", "PLAIN"] {
+            let key = format!("listener.name.out.{mechanism}.sasl.jaas.config");
+            check("out", &format!("{map} {plain} {key}=m"), &format!("{key} would not count"));
+        }
+        check("", "listener.security.protocol.map=X:SSL,X:SSL", "PLAINTEXT");
         with_map("in IN", "", "two listeners are named IN");
         with_map("in odd", "", "listener ODD has no protocol");
         with_map("other", "", "listener OTHER has no protocol");

@@ -23,9 +23,13 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     }
 }
 
-/// Where keys of passwords end.
+/// Where keys of passwords end, and those of login modules.
 fn key_ends(text: &str) -> Vec<usize> {
-    text.to_ascii_lowercase().match_indices("password").map(|(at, word)| at + word.len()).collect()
+    let text = text.to_ascii_lowercase();
+    let mut ends: Vec<usize> =
+        ["password", "jaas.config"].iter().flat_map(|key| text.match_indices(key)).map(|(at, key)| at + key.len()).collect();
+    ends.sort_unstable();
+    ends
 }
 
 /// Its letters and digits, or the one sign that it begins with.

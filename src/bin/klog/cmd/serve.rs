@@ -218,7 +218,7 @@ struct Joining {
 /// Takes of Kafka's listeners what no flag has said since of the first one. That of its controller is where other nodes connect, if there are any.
 fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
     let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
-    bound.check_controller(&config.settings)?;
+    bound.check_controller(&config.settings, given.peers.as_ref().is_some_and(|peers| peers.contains_key(&config.node_id)))?;
     if given.peers.is_none() {
         check_alone(&config.settings, &bound, &told)?;
     }
@@ -568,6 +568,7 @@ mod tests {
         let unnamed = "controller.listener.names does not name the controller's listener, which would take clients";
         check(&format!("{both} --set process.roles=broker,controller"), unnamed);
         check("--set listeners=IN://a:1,CONTROLLER://a:2 --set controller.listener.names=CONTROLER", unnamed);
+        check(&format!("{both} --set controller.quorum.voters=1@a:9092 --set controller.listener.names=OTU"), unnamed);
         check("--set listeners=IN://a:1,OUT://b", "'b' is not HOST:PORT (in listeners)");
         check("--set advertised.listeners=OUT://b:2", "OUT 127.0.0.1:9092 b:2");
         check("--set advertised.listeners=OUT://b:2,IN://a:1", "advertised.listeners names IN, and listeners does not");

@@ -56,9 +56,13 @@ impl Listeners {
     }
 
     /// Fails where one of several for clients may be meant for the controller: it would let clients in that the others keep out.
-    pub fn check_controller(&self, set: &Settings) -> Result<(), Failure> {
-        let lacks_one = self.controller.is_none() && items_of(set, "process.roles").any(|role| role == "controller");
-        if 1 < self.clients.len() && (lacks_one || self.address_of("CONTROLLER").is_some()) {
+    pub fn check_controller(&self, set: &Settings, is_voter: bool) -> Result<(), Failure> {
+        let has_role = items_of(set, "process.roles").any(|role| role == "controller");
+        let is_listened_on = |name: &str| {
+            items_of(set, "listeners").any(|listener| listener.split_once("://").is_some_and(|(own, _)| own.eq_ignore_ascii_case(name)))
+        };
+        let is_misspelt = (has_role || is_voter) && !items_of(set, "controller.listener.names").all(is_listened_on);
+        if 1 < self.clients.len() && (is_misspelt || (has_role && self.controller.is_none()) || self.address_of("CONTROLLER").is_some()) {
             return Err(Failure::usage("controller.listener.names does not name the controller's listener, which would take clients")
                 .hint("controller.listener.names=NAME says which of listeners that is"));
         }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{start_key, text, yaml};
+use klog::config::{JAAS, start_key, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
@@ -18,6 +18,11 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         // A file that was written for Kafka has several lines that are not for klog.
         let mut refused = Vec::new();
         for entry in properties::read(path).with_context(reading)? {
+            // The next line has become a part of this one, and whatever refuses the value later would show it.
+            if !entry.key.ends_with(JAAS) && entry.value.contains(JAAS) {
+                refused.push(format!("line {}: it has {JAAS} in its value: does it end in a backslash?", entry.line));
+                continue;
+            }
             let Err(why) = take(&entry.key, &entry.value) else { continue };
             let why = match entry.key.as_str() {
                 // Who only takes it out has each node of a cluster run alone.
