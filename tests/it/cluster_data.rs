@@ -209,7 +209,10 @@ fn settings_that_a_file_takes_back_are_named() {
     for name in ["", "dev"] {
         let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", name).output().unwrap();
         Did::of(&down).bad(2, &["which -b does not choose"]);
+        let down = place.command(&["cluster", "down", "--profile", "prod"]).env("KLOG_CLUSTER", name).output().unwrap();
+        Did::of(&down).bad(2, &["which --profile does not choose"]);
     }
+    place.klog(&["cluster", "down", "-b", ""]).bad(2, &["which -b does not choose"]);
 }
 
 #[test]

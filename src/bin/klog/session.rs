@@ -295,7 +295,8 @@ pub fn config_of_own(matches: &ArgMatches, talk: Talk, brokers: &str, by: &str) 
     configure(matches, talk, given, Named::new(brokers, By::Typed(by.to_owned())))
 }
 
-const IDEMPOTENCE: &str = "enable.idempotence";
+/// The property that cannot be had with any acks.
+pub const IDEMPOTENCE: &str = "enable.idempotence";
 const VERIFIES: &str = "enable.ssl.certificate.verification";
 
 /// What the environment gives.

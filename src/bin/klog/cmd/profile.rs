@@ -68,6 +68,8 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
         properties.extend((key != BROKERS).then(|| (key.to_owned(), value)));
     }
+    // Verbs set them by the alphabet, so acks come first.
+    properties.iter().rfind(|(key, _)| key == session::IDEMPOTENCE).map_or(Ok(()), |(key, wanted)| probe.set(key, wanted))?;
     probe.security.check_files()?;
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);

@@ -52,13 +52,16 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let typed = crate::session::typed_brokers(matches);
     let are_its_own = |brokers: &str| {
         let state = picked.as_ref().ok().and_then(|home| home.read().ok()?);
-        state.is_some_and(|state| items(brokers).all(|broker| state.nodes.iter().any(|node| is_at(node, broker))))
+        state.is_some_and(|state| {
+            items(brokers).next().is_some() && items(brokers).all(|broker| state.nodes.iter().any(|node| is_at(node, broker)))
+        })
     };
-    let is_in_environment = std::env::var_os(klog::cluster::VARIABLE).is_some_and(|name| !name.is_empty());
+    // Inside of `klog cluster run` the variable is a path, and that cluster goes away in any case.
+    let is_in_run = std::env::var(klog::cluster::VARIABLE).is_ok_and(|name| name.contains('/'));
     // They say which cluster is meant to all other verbs.
     let other = match typed {
         Some((brokers, _)) => typed.filter(|_| !are_its_own(brokers)),
-        None => by_file.filter(|_| !is_in_environment),
+        None => by_file.filter(|_| !is_in_run),
     };
     if let Some((_, flag)) = other.filter(|_| name.is_none()) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
