@@ -113,7 +113,8 @@ impl Log {
         if (bytes_max as u64) < to - first.position && !first_batch_always {
             return none(true);
         }
-        let slice = Some(segment.slice(first.position, to, &self.folder)?);
+        let give = if bounds.is_for_consumer { Segment::slice } else { Segment::lease };
+        let slice = Some(give(segment, first.position, to, &self.folder)?);
         Ok(Batches { slice, from, has_more: is_limited || segment_end.min(until) < upper })
     }
 

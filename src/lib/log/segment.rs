@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -84,8 +85,10 @@ pub(super) struct Segment {
     recent: VecDeque<Found>,
     /// The batch before which the last read ended: whoever reads on begins there.
     following: Cell<Option<Found>>,
-    /// How far the file was given to readers, who may still be sending from it.
+    /// How far the file was given to consumers and to compaction, who may still be reading it.
     given: Cell<u64>,
+    /// The same of replicas and other readers, who get what is not committed, too; and what their slices hold.
+    leased: (Cell<u64>, Arc<()>),
 }
 
 /// Batches at the end of a segment that are remembered.
@@ -157,6 +160,7 @@ impl Segment {
             recent: VecDeque::new(),
             following: Cell::new(None),
             given: Cell::new(0),
+            leased: Default::default(),
         }
     }
 
@@ -270,13 +274,16 @@ impl Segment {
     pub(super) fn cut(&mut self, position: u64, folder: &Path) -> io::Result<()> {
         let file = Arc::clone(self.file(folder)?);
         // Two hold it where nobody else does: the segment and this function.
-        if Arc::strong_count(&file) <= 2 || self.given.get() <= position {
+        let is_given = 2 < Arc::strong_count(&file) && position < self.given.get();
+        let (leased, lease) = &self.leased;
+        if !is_given && (Arc::strong_count(lease) == 1 || leased.get() <= position) {
             file.set_bytes_len(position)?;
         } else {
             copy_head(&file, position, &Kind::Log.path(folder, self.base))?;
             self.file = OnceLock::new();
         }
         self.given.set(self.given.get().min(position));
+        leased.set(leased.get().min(position));
         self.bytes_found = self.bytes_found.min(position);
         self.bytes_len = position;
         self.recent.clear();
@@ -523,10 +530,20 @@ impl Segment {
 
     /// The bytes from one position to another.
     pub(super) fn slice(&self, from: u64, to: u64, folder: &Path) -> io::Result<FileSlice> {
+        self.slice_noted_in(&self.given, from..to, folder)
+    }
+
+    /// The same for who reads what may be cut, and keeps the slice while it does: it is in the way of a cut no longer than that.
+    pub(super) fn lease(&self, from: u64, to: u64, folder: &Path) -> io::Result<FileSlice> {
+        let (leased, lease) = &self.leased;
+        Ok(FileSlice { lease: Some(Arc::clone(lease)), ..self.slice_noted_in(leased, from..to, folder)? })
+    }
+
+    fn slice_noted_in(&self, mark: &Cell<u64>, Range { start: from, end: to }: Range<u64>, folder: &Path) -> io::Result<FileSlice> {
         assert!(to <= self.bytes_len, "only published bytes are read");
         let bytes_len = usize::try_from(to - from).map_err(io::Error::other)?;
-        self.given.set(self.given.get().max(to));
-        Ok(FileSlice { file: Arc::clone(self.file(folder)?), position: from, bytes_len })
+        mark.set(mark.get().max(to));
+        Ok(FileSlice { file: Arc::clone(self.file(folder)?), position: from, bytes_len, lease: None })
     }
 }
 
@@ -593,7 +610,7 @@ impl Places<'_> {
                 self.file.read_at(self.position, &mut self.chunk)?;
             } else if !self.file.read_cached_at(self.position, &mut self.chunk)? {
                 let (file, bytes_len) = (Arc::clone(self.file), left.min(LOADED_BYTES));
-                return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len })));
+                return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len, lease: None })));
             }
         }
         let at = offset_in(self).unwrap_or(0);

@@ -165,6 +165,8 @@ pub struct FileSlice {
     pub position: u64,
     /// How many bytes it has.
     pub bytes_len: usize,
+    /// By how many there are of it, whoever gave the slice sees that it, or a part of it, is still in use.
+    pub lease: Option<Arc<()>>,
 }
 
 impl FileSlice {
@@ -224,7 +226,7 @@ impl FileSlice {
     /// The part that begins behind the first `from` bytes, of at most `bytes_len`.
     pub fn part(&self, from: usize, bytes_len: usize) -> FileSlice {
         let from = from.min(self.bytes_len);
-        FileSlice { file: Arc::clone(&self.file), position: self.position + from as u64, bytes_len: bytes_len.min(self.bytes_len - from) }
+        FileSlice { position: self.position + from as u64, bytes_len: bytes_len.min(self.bytes_len - from), ..self.clone() }
     }
 
     /// The bytes before the first page that belongs to the slice as a whole, copied into `into`: the rest is sent faster for it. None where they
@@ -266,7 +268,7 @@ impl FileSlice {
         let position = self.position + self.bytes_len as u64;
         let left = usize::try_from(self.file.bytes_len()?.saturating_sub(position)).unwrap_or(usize::MAX);
         // These bytes may not be published, and nobody gets them.
-        FileSlice { file: Arc::clone(&self.file), position, bytes_len: self.bytes_len.min(left) }.load()
+        FileSlice { file: Arc::clone(&self.file), position, bytes_len: self.bytes_len.min(left), lease: None }.load()
     }
 
     /// What is sent to the null device is read from the disk and copied nowhere, at half the CPU. Not every sandbox has one.
@@ -346,8 +348,9 @@ mod tests {
     fn only_a_long_slice_has_its_beginning_copied() {
         let file = Arc::new(LogFile::of(tempfile::tempfile().expect("a file")));
         file.write_at(4000, &[7; 96]).expect("writes");
-        let copied =
-            |position, bytes_len| FileSlice { file: Arc::clone(&file), position, bytes_len }.unaligned(&mut [0; PAGE_BYTES]).to_vec();
+        let copied = |position, bytes_len| {
+            FileSlice { file: Arc::clone(&file), position, bytes_len, lease: None }.unaligned(&mut [0; PAGE_BYTES]).to_vec()
+        };
         assert_eq!(copied(4000, 1 << 20), [7; 96]);
         assert_eq!(copied(4096, 1 << 20), [0; 0]);
         assert_eq!(copied(4000, 66_000), [0; 0]);
@@ -363,7 +366,7 @@ mod tests {
             file.write_at(part * PART as u64, &[7; PART]).expect("writes");
         }
         file.sync().expect("syncs");
-        let slice = FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART }.part(4097, 15 * PART);
+        let slice = FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART, lease: None }.part(4097, 15 * PART);
         assert_eq!((slice.bytes_len, slice.is_in_memory()), (15 * PART, true));
         let ways = [FileSlice::load, FileSlice::load_copied];
         for (load, from, bytes_len) in ways.into_iter().flat_map(|load| [(load, 0, 0), (load, 8 * PART, PART)]) {
@@ -386,7 +389,7 @@ mod tests {
         for _ in 0..1000 {
             appender.append(&[b"head", b"body"]).expect("appends");
         }
-        let slice = FileSlice { file: Arc::clone(appender.file()), position: 4, bytes_len: 7996 };
+        let slice = FileSlice { file: Arc::clone(appender.file()), position: 4, bytes_len: 7996, lease: None };
         std::fs::remove_file(&path).expect("removes");
         let (ours, mut theirs) = UnixStream::pair().expect("a pair");
         let mut sent = 0;

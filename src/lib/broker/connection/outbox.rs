@@ -313,7 +313,7 @@ mod tests {
         let file = Arc::new(LogFile::open(&path).expect("opens"));
         file.write_at(0, &vec![7; 2 * REGION - 1]).expect("writes");
         file.sync().expect("syncs");
-        let both = FileSlice { file, position: 0, bytes_len: 2 * REGION - 1 };
+        let both = FileSlice { file, position: 0, bytes_len: 2 * REGION - 1, lease: None };
         // A machine may take its page cache back at any time.
         let is_loaded = |_| {
             posix_fadvise(std::fs::File::open(&path).expect("opens"), 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
@@ -341,7 +341,7 @@ mod tests {
             outbox.answers.writer.put(b"before");
             let at = outbox.answers.writer.bytes.len();
             outbox.answers.writer.gaps.push(Gap { at, slot, bytes_len });
-            outbox.answers.slices.push_back(FileSlice { file: Arc::clone(&file), position: position as u64, bytes_len });
+            outbox.answers.slices.push_back(FileSlice { file: Arc::clone(&file), position: position as u64, bytes_len, lease: None });
             expected.extend(b"before");
             expected.extend(&bytes[position..position + bytes_len]);
         }

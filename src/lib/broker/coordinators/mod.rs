@@ -120,12 +120,15 @@ impl<S: Sort> Coordinators<S> {
     /// Ends the coordinators whose partitions are led elsewhere by now, or here anew. Those of a node that is cut off stay, and keep nobody
     /// waiting: there may be others by now.
     fn retire(&self) {
-        let gone: Vec<_> = self.open().extract_if(.., |_, known| !known.log.is_lasting()).collect();
-        gone.iter().for_each(|(_, coordinator)| coordinator.retire());
+        // Each partition is asked without the table's lock, which every request needs.
+        for gone in self.all().iter().filter(|known| !known.log.is_lasting()) {
+            self.forget(gone);
+            gone.retire();
+        }
         self.all().iter().filter(|known| !known.log.is_present()).for_each(|known| known.send_away());
     }
 
-    /// A coordinator that could not load is made anew by the next request.
+    /// A coordinator that could not load, or has ended, is made anew by the next request.
     fn forget(&self, failed: &Arc<Coordinator<S>>) {
         self.open().retain(|_, known| !Arc::ptr_eq(known, failed));
     }

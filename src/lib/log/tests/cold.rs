@@ -16,7 +16,7 @@ fn evict(path: &Path) -> bool {
     let file = Arc::new(LogFile::open(path).expect("opens"));
     let mut byte = [0];
     let can_tell = |last| !file.read_cached_at(last, &mut byte).expect("reads");
-    let is_gone = !FileSlice { file: Arc::clone(&file), position: 0, bytes_len: 1 }.is_in_memory();
+    let is_gone = !FileSlice { file: Arc::clone(&file), position: 0, bytes_len: 1, lease: None }.is_in_memory();
     // Some file systems never say that a read of a segment would wait.
     is_gone && (path.extension() != Some("log".as_ref()) || file.bytes_len().ok().map(|len| len - 1).is_some_and(can_tell))
 }

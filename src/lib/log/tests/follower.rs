@@ -235,7 +235,7 @@ fn a_cut_that_fails_leaves_a_log_that_ends_where_its_records_do() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = segmented(folder.path());
     // Somebody still sends from the file, so that a new one is needed, and there is no place for it.
-    let sending = log.read(Offset::ZERO, usize::MAX, log.end(), true).expect("reads").expect("is there");
+    let sending = log.read(Offset::ZERO, usize::MAX, log.end(), true).expect("reads").expect("is there").part(0, usize::MAX);
     let in_the_way = folder.path().join("t-0").join(format!("{:020}.log.tmp", 0));
     std::fs::create_dir(&in_the_way).expect("makes");
     log.truncate_to(offset(1), NOW).expect_err("no place");
@@ -246,6 +246,18 @@ fn a_cut_that_fails_leaves_a_log_that_ends_where_its_records_do() {
     assert_eq!((log.end(), read_all(&log, Offset::ZERO, usize::MAX).len()), (offset(2), 2));
     let sent = sending.to_vec().expect("reads");
     assert_eq!(sent[400_000], 1, "who reads what was cut reads it to the end");
+}
+
+/// A copy of a segment takes seconds, in which everybody waits for the partition.
+#[test]
+fn nothing_is_copied_for_a_cut_behind_all_that_is_being_sent() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = segmented(folder.path());
+    drop(log.read(Offset::ZERO, usize::MAX, log.end(), true).expect("a replica has read it all"));
+    let slow = log.read_within(ReadBounds { is_for_consumer: true, ..ReadBounds::of(Offset::ZERO..offset(1)) }).expect("reads");
+    std::fs::create_dir(folder.path().join("t-0").join(format!("{:020}.log.tmp", 0))).expect("is in the way of a copy");
+    log.truncate_to(offset(2), NOW).expect("cuts in place");
+    assert_eq!(slow.slice.expect("is there").to_vec().expect("reads")[200_000], 0);
 }
 
 /// What is known of producers and epochs follows the cut before anything is appended.
