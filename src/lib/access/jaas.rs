@@ -126,7 +126,7 @@ fn octal(first: char, letters: &mut Chars<'_>) -> Option<char> {
 mod tests {
     use super::*;
 
-    /// What is expected is what `JaasContext.loadServerContext` of Kafka 4.3.1 makes of each.
+    /// Each kind of text was tried on `JaasContext.loadServerContext` of Kafka 4.3.1.
     #[test]
     fn users_are_read_as_kafka_reads_them_or_not_at_all() {
         for (options, expected) in [
