@@ -712,14 +712,36 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     shown("week", "delete -1 604800000");
 }
 
-/// Left at `delete`, it would lose in a week what the source keeps for good.
+/// Compacted, the one would lose records now; as it is, it will lose in a week what the source keeps for good.
 #[test]
-fn a_target_whose_records_expire_is_compacted_as_its_source_is() {
+fn a_target_with_records_is_compacted_no_more_than_it_was() {
     let (from, to) = (Node::start(), Node::start());
-    ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
-    ok(&to, &["produce", "t", "-K:"], b"k:old\n");
+    ok(&from, &["topic", "create", "t", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=0"], b"");
+    ok(&to, &["topic", "create", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=9000000"], b"");
+    ["t", "lag"].into_iter().for_each(|topic| drop(ok(&to, &["produce", topic, "-K:"], b"k:old\n")));
+    let said = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
+    assert!(said.contains("so it deletes by age or size what the source keeps"), "{said}");
+    check(&to, &["topic", "config", "get", "t", "cleanup.policy", "--no-headers"], "cleanup.policy\tdelete\tdefault\n");
+    check(&to, &["topic", "config", "get", "lag", "min.compaction.lag.ms", "--no-headers"], "min.compaction.lag.ms\t9000000\ttopic\n");
+}
+
+#[test]
+fn a_dry_run_shows_what_a_run_would_do() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t"], b"a\nb\n");
     ok(&from, &["mirror", from.address(), to.address()], b"");
-    check(&to, &["topic", "config", "get", "t", "cleanup.policy", "--no-headers"], "cleanup.policy\tcompact\ttopic\n");
+    ok(&from, &["produce", "t"], b"c\n");
+    ok(&from, &["consume", "t", "-e", "-g", "g"], b"");
+    ok(&from, &["topic", "grow", "t", "2"], b"");
+    ok(&from, &["topic", "config", "set", "t", "segment.ms=7000"], b"");
+    ok(&from, &["topic", "create", "new"], b"");
+    let dry = ["mirror", from.address(), to.address(), "--dry-run", "--no-headers"];
+    for _ in 0..2 {
+        let shown = klog(&from, &[&dry[..], &["--groups", ".*"]].concat(), b"");
+        assert_eq!(String::from_utf8_lossy(&shown.stdout), "new\t1\t0\twould be made\t-\nt\t2\t1\twould grow from 1\tsegment.ms=7000\n");
+        assert!(String::from_utf8_lossy(&shown.stderr).contains("not further there: g\n"), "{shown:?}");
+    }
+    assert_eq!(klog(&from, &[&dry[..], &["--replicas", "3"]].concat(), b"").status.code(), Some(1));
 }
 
 #[test]

@@ -9,7 +9,7 @@ pub const VERB: Verb = Verb {
     more: "Partitions, keys, values, headers and timestamps stay as they are; offsets may differ, and what groups committed is \
            translated. A group that is further in the target stays there. What a topic was set in the source is set in the target, too, \
            and with --follow also what is changed or taken back later; settings that the target alone has stay, and those that \
-           it does not know are left out with a warning, as is a retention or cleanup policy by which a topic that has records in the \
+           it does not know are left out with a warning, as is a retention, compaction lag or cleanup policy by which a topic that has records in the \
            target at the start might lose them. A run \
            goes on where the last one to this target ended: its positions are those of a group in the source. A topic that the target \
            does not have any more, or that was made again there, is mirrored from its start, and so is a partition that has lost records \

@@ -23,15 +23,7 @@ impl Mirror {
             return Ok(());
         }
         let theirs = self.from.client.admin();
-        let (listed, mut failed) = self.from.wait(theirs.list_groups())?;
-        let mut whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
-        let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
-        let is_mirror =
-            |group: &str| group == self.name || group.strip_prefix(GROUP).is_some_and(|id| id.is_empty() || id.starts_with('-'));
-        wanted.retain(|group, _| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
-        if whole.is_ok() {
-            self.tell_unfitting(&wanted);
-        }
+        let (wanted, mut whole) = self.wanted_groups()?;
         let tps: Vec<TopicPartition> = settled.keys().cloned().collect();
         let mut ends = Ends::read(&self.to, &tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
@@ -66,6 +58,20 @@ impl Mirror {
             anyhow::Ok(())
         })))?;
         whole
+    }
+
+    /// The groups of the source that are to be moved, and whether all brokers have said which they have.
+    pub(super) fn wanted_groups(&self) -> anyhow::Result<(BTreeMap<String, GroupKind>, anyhow::Result<()>)> {
+        let (listed, mut failed) = self.from.wait(self.from.client.admin().list_groups())?;
+        let whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
+        let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
+        let is_mirror =
+            |group: &str| group == self.name || group.strip_prefix(GROUP).is_some_and(|id| id.is_empty() || id.starts_with('-'));
+        wanted.retain(|group, _| !is_mirror(group) && self.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
+        if whole.is_ok() {
+            self.tell_unfitting(&wanted);
+        }
+        Ok((wanted, whole))
     }
 
     /// A name that is mistyped, or of a group that is hidden from us, would otherwise leave its readers to begin anew in the target.

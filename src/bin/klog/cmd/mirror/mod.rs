@@ -5,6 +5,7 @@
 //! none is left out.
 
 mod groups;
+mod plan;
 mod topics;
 
 use std::cell::RefCell;
@@ -29,7 +30,7 @@ use crate::advice::word;
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, patterns, text, texts};
 use crate::output::{self, Talk, Unit};
-use crate::report::{Report, count_of, size_of};
+use crate::report::{count_of, size_of};
 use crate::session::{self, Session};
 use crate::signals::Stop;
 
@@ -193,22 +194,6 @@ struct Begin {
 }
 
 impl Mirror {
-    fn show(&self, topics: &[TopicInfo], target: &Cluster) -> anyhow::Result<()> {
-        let mut report = Report::new(self.talk, "topics", &["topic", "partitions", "records", "target"]);
-        let each = self.from.wait(try_together(topics.iter().map(|topic| place::ask_partitions(&self.from, topic.name.as_str(), None))))?;
-        let ends = Ends::read(&self.from, &each.concat())?.whole()?;
-        for (topic, tps) in topics.iter().zip(each) {
-            let records: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
-            let there = if target.topics.contains_key(&topic.name) { "is there" } else { "would be made" };
-            let row = vec![topic.name.to_string(), topic.partitions.len().to_string(), records.to_string(), there.to_owned()];
-            report.add(
-                row,
-                json!({ "topic": topic.name.as_str(), "partitions": topic.partitions.len(), "records": records, "target": there }),
-            );
-        }
-        report.finish()
-    }
-
     /// One topic or group is not mirrored, or not as it should be. Fails where it is not about this one.
     fn refuse(&self, what: Missing, error: anyhow::Error) -> anyhow::Result<()> {
         if error.downcast_ref().is_some_and(ClientError::is_retriable) {

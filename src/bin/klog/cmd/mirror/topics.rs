@@ -12,7 +12,7 @@ use super::{Mirror, Missing, Settings, is_gone};
 use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::topic::config::{DELETING, keeps_less};
+use crate::cmd::topic::config::{DELETING, is_lower_limit, keeps_less};
 use crate::cmd::topic::copy::{like, own_settings};
 use crate::exit::Failure;
 
@@ -20,6 +20,9 @@ use crate::exit::Failure;
 const SETTINGS_AT_ONCE: usize = 20;
 /// What brokers say before the name of a setting that they do not have.
 const UNKNOWN_SETTING: &str = "Unknown topic config name: ";
+const POLICY: &str = "cleanup.policy";
+/// For how long a compacted topic keeps what is outdated.
+const COMPACTING: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -78,7 +81,7 @@ impl Mirror {
         Ok(session.wait(try_together(each))?.into_iter().flatten().collect())
     }
 
-    async fn can_make(&self, new: &NewTopic) -> anyhow::Result<()> {
+    pub(super) async fn can_make(&self, new: &NewTopic) -> anyhow::Result<()> {
         match self.create(new, true).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                 let failure = Failure::failed("topic_hidden", "it is there, and was not listed");
@@ -115,17 +118,23 @@ impl Mirror {
             client.admin().create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false).await?;
             client.topic_made(&topic.name, topic.partitions.len()).await?;
         }
-        // Nothing is set again that is so already: brokers before 2.3 cannot change single settings. Where the target does not say, all are set.
-        let mut before = own_settings(client, &topic.name).await.unwrap_or_default();
+        let before = self.settings_to_change(topic, new).await;
+        Ok(self.change(&topic.name, &before, &new.configs).await?)
+    }
+
+    /// What the target has of the settings that the source has, or had. Nothing is set again that is so already: brokers before 2.3 cannot
+    /// change single settings. Where the target does not say, all are set.
+    pub(super) async fn settings_to_change(&self, topic: &TopicInfo, new: &NewTopic) -> Settings {
+        let mut before = own_settings(&self.to.client, &topic.name).await.unwrap_or_default();
         let given = self.settings_given(&topic.name);
         let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
         self.tell_what_it_drops(&topic.name, alone).await;
-        let may_matter = self.follows || new.configs.keys().any(|name| DELETING.contains(&name.as_str()));
+        let may_matter = self.follows || new.configs.keys().any(|name| is_limit(name));
         if may_matter && !self.had_records.borrow().contains_key(&topic.name) {
             let is_empty = tokio::time::timeout(place::ASIDE_MAX, self.is_empty(&topic.name)).await == Ok(Some(true));
             self.had_records.borrow_mut().insert(topic.name.clone(), !is_empty);
         }
-        Ok(self.change(&topic.name, &before, &new.configs).await?)
+        before
     }
 
     /// Whether the target holds no record of it; nothing where it does not say.
@@ -138,7 +147,7 @@ impl Mirror {
     /// Takes out of `changes` what would have the target delete records which it had: it may be an archive, or the two clusters were named the
     /// wrong way round. Each is told.
     async fn spare(&self, topic: &TopicName, changes: &mut BTreeMap<String, AlterOp>) -> Result<(), ClientError> {
-        if self.had_records.borrow().get(topic) != Some(&true) || !DELETING.iter().any(|name| changes.contains_key(*name)) {
+        if self.had_records.borrow().get(topic) != Some(&true) || !changes.keys().any(|name| is_limit(name)) {
             return Ok(());
         }
         let (sources, targets) = (limits_of(&self.from.client, topic).await?, limits_of(&self.to.client, topic).await?);
@@ -149,14 +158,18 @@ impl Mirror {
                 Some(_) => sources.get(name).unwrap_or(target).clone(),
                 None => continue,
             };
-            // Records that are to expire anyway are no reason to let those expire that the source keeps for good.
-            let outlasts = name == "cleanup.policy" && expires(&targets) && !source.contains("delete");
-            if outlasts || !keeps_less(name, &source, target) {
+            let is_compacted = targets.get(POLICY).is_some_and(|policy| policy.contains("compact"));
+            if !keeps_less(name, &source, target)
+                && !(is_compacted && COMPACTING.contains(&name.as_str()) && is_lower_limit(&source, target))
+            {
                 changes.insert(name.clone(), AlterOp::Set(source));
                 continue;
             }
+            // No value is right for both: whoever knows which records count has to choose.
+            let is_lossy = name == POLICY && expires(&targets) && !source.contains("delete");
+            let but = if is_lossy { ", but so it deletes by age or size what the source keeps" } else { "" };
             self.talk.warn(format!(
-                "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}: \
+                "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}{but}: \
                  klog topic config set{} {topic} {} changes it",
                 self.to.flag(),
                 word(&format!("{name}={source}"))
@@ -180,14 +193,23 @@ impl Mirror {
         }
     }
 
-    /// Does in the target what was done in the source. What the target alone has stays: somebody may have meant it.
-    async fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> Result<(), ClientError> {
+    /// What was done in the source, as far as it is to be done in the target. What the target alone has stays: somebody may have meant it.
+    pub(super) async fn changes(
+        &self,
+        topic: &TopicName,
+        before: &Settings,
+        now: &Settings,
+    ) -> Result<BTreeMap<String, AlterOp>, ClientError> {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
         let mut changes = set.chain(unset).collect();
         self.spare(topic, &mut changes).await?;
-        self.with_known(&changes, async |changes| {
+        Ok(changes)
+    }
+
+    async fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> Result<(), ClientError> {
+        self.with_known(&self.changes(topic, before, now).await?, async |changes| {
             let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
             if changes.is_empty() {
                 return Ok(());
@@ -252,15 +274,19 @@ impl Mirror {
     }
 }
 
+fn is_limit(name: &str) -> bool {
+    DELETING.contains(&name) || COMPACTING.contains(&name)
+}
+
 /// What holds for a topic of the settings that delete records, whoever has set it.
 async fn limits_of(client: &Client, topic: &TopicName) -> Result<Settings, ClientError> {
     let entries = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
-    let limits = entries.into_iter().filter(|entry| DELETING.contains(&entry.name.as_str()));
+    let limits = entries.into_iter().filter(|entry| is_limit(&entry.name));
     Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect())
 }
 
 /// Whether records go by their age, or by the size of the log, under these settings.
 fn expires(limits: &Settings) -> bool {
-    let has_limit = limits.iter().any(|(name, value)| name != "cleanup.policy" && keeps_less(name, value, "-1"));
-    has_limit && limits.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
+    let has_limit = limits.iter().any(|(name, value)| name != POLICY && keeps_less(name, value, "-1"));
+    has_limit && limits.get(POLICY).is_some_and(|policy| policy.contains("delete"))
 }

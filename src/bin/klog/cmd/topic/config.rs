@@ -116,12 +116,16 @@ pub fn is_same(name: &str, one: &str, other: &str) -> bool {
 
 /// Whether a setting has a topic delete records that it would keep with the other value.
 pub fn keeps_less(name: &str, value: &str, other: &str) -> bool {
-    // Below 0 there is no limit.
-    let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
     match name {
         "cleanup.policy" => items(value).any(|policy| !other.contains(policy)),
-        _ => DELETING.contains(&name) && limit(value) < limit(other),
+        _ => DELETING.contains(&name) && is_lower_limit(value, other),
     }
+}
+
+/// Below 0 there is no limit.
+pub fn is_lower_limit(value: &str, other: &str) -> bool {
+    let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
+    limit(value) < limit(other)
 }
 
 /// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
@@ -148,6 +152,11 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
             continue;
         };
         let (to, mut object) = (changed(entry, &change.op), config_json(entry));
+        let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
+        // What is not said, or in other units, may be less.
+        if to.as_deref().filter(|to| !to.contains(' ')).map_or(DELETING.contains(&name), |to| keeps_less(name, to, is)) {
+            talk.note(format!("{topic} might delete records that it keeps with {name}={is}"));
+        }
         object["to"] = json!(to);
         let to = to.unwrap_or_else(|| "(the brokers')".to_owned());
         report.add(vec![entry.name.clone(), value_of(entry), source_of(entry.source).to_owned(), to], object);
