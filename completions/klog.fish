@@ -887,7 +887,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only check whether it could be done'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l no-headers -d 'Leave out the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Write nothing but data and errors'
@@ -989,7 +989,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l cluster -d 'The cluster itself'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l deny -d 'Deny it instead'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l dry-run -d 'Only check whether it could be done'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l dry-run -d 'Only show what would be done'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l json -d 'Write one JSON object (a stream: one a line), errors included'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l no-headers -d 'Leave out the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Write nothing but data and errors'

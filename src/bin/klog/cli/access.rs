@@ -9,6 +9,8 @@ const ITERATIONS: Flag = one("iterations", "N", "How often the password is stret
 const FROM_STDIN: Flag = switch("password-stdin", "Read the password from the first line of stdin");
 const YES: Flag = switch("yes", "Do not ask").short('y');
 const DRY: Flag = switch("dry-run", "Only check whether it could be done");
+/// Brokers have no trial for these.
+const SHOW: Flag = switch("dry-run", "Only show what would be done");
 
 const PASSWORD: &str = "The password is asked for on the terminal, or taken from KLOG_NEW_PASSWORD or from stdin (--password-stdin). \
                         Brokers get it salted and stretched, never as it is.";
@@ -53,7 +55,7 @@ pub const USER: Verb = Verb {
             more: "Their rules (klog acl) and quotas stay. So do connections over which they have logged in, until these have to log in again, \
                    which brokers ask for where connections.max.reauth.ms is set.",
             examples: &[("klog user delete alice --dry-run", "what would be taken away")],
-            flags: &[plains("user", "USER", "Users").required(), MECHANISM, YES, DRY],
+            flags: &[plains("user", "USER", "Users").required(), MECHANISM, YES, SHOW],
             verbs: &[],
             run: Some(user::delete),
         },
@@ -166,7 +168,7 @@ pub const ACL: Verb = Verb {
             about: "Allow something, or deny it",
             more: "Each operation counts for all that it can be done with: `read --topic orders --group billing` is two rules.",
             examples: &[("klog acl add all --user '*' --topic secret --deny --from 10.0.0.7", "nothing of it goes there")],
-            flags: &[OPERATION.required(), WHO, TOPIC, GROUP, TXN_ID, CLUSTER, FROM, switch("deny", "Deny it instead"), DRY],
+            flags: &[OPERATION.required(), WHO, TOPIC, GROUP, TXN_ID, CLUSTER, FROM, switch("deny", "Deny it instead"), SHOW],
             verbs: &[],
             run: Some(acl::add),
         },

@@ -82,11 +82,13 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     let mut report = Report::new(talk, "acls", HEADERS);
+    let session = Session::open(matches, talk)?;
     if talk.dry {
+        // The protocol has no trial for rules; this much fails without an authorizer, and for who may not see them.
+        session.wait(session.client.admin().describe_acls())?;
         acls.iter().for_each(|acl| add_row(&mut report, acl));
         return report.finish();
     }
-    let session = Session::open(matches, talk)?;
     for (acl, added) in session.wait(session.client.admin().create_acls(&acls))? {
         match added {
             Ok(()) => add_row(&mut report, &acl),

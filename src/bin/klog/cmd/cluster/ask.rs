@@ -181,6 +181,9 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "result"]);
     let named = named(matches, &session, &mut report)?;
     if talk.dry {
+        if unclean {
+            talk.note("where a replica that is not in sync leads, acknowledged records may be lost");
+        }
         would_lead(&session, named.as_deref(), unclean, &mut report)?;
         return report.finish();
     }

@@ -15,13 +15,17 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (found, missing) = find(&session, matches, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
     let mut report = Report::new(talk, "topics", &["topic", "result"]);
+    let is_internal = names.iter().any(TopicName::is_internal);
     if talk.dry {
+        if is_internal {
+            talk.note("what groups or transactions have committed would go with it");
+        }
         for name in &names {
             report.add(vec![name.to_string(), "would be deleted".into()], json!({ "name": name.as_str(), "deleted": false }));
         }
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
-        let worse = if names.iter().any(TopicName::is_internal) { " What groups or transactions have committed goes with it." } else { "" };
+        let worse = if is_internal { " What groups or transactions have committed goes with it." } else { "" };
         let topics = names.iter().map(TopicName::as_str).collect();
         session.confirm_about(talk, &format!("Delete {list} with all records?{worse}"), matches.get_flag("yes"), &topics)?;
         for (name, outcome) in session.wait(session.client.admin().delete_topics(&names))? {
