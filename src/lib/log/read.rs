@@ -280,7 +280,7 @@ impl Log {
         if header.attributes.timestamp_type() == TimestampType::LogAppendTime && has_first {
             return Ok(timed(header.base_offset, header.max_timestamp).filter(|_| wanted(header.max_timestamp)));
         }
-        let slice = segment.slice(place.position, place.end(), &self.folder)?;
+        let slice = segment.lease(place.position, place.end(), &self.folder)?;
         let bytes = match source {
             ReadFrom::Memory => slice.to_vec_cached()?.ok_or(ReadError::OnDisk(Uncached::Slice(slice)))?,
             ReadFrom::Disk => slice.to_vec()?,

@@ -252,8 +252,12 @@ fn a_cut_that_fails_leaves_a_log_that_ends_where_its_records_do() {
 #[test]
 fn nothing_is_copied_for_a_cut_behind_all_that_is_being_sent() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut log = segmented(folder.path());
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for i in 0..3 {
+        log.append_as_leader(&batch(&[&[i; 300_000]], NOW.0 + i64::from(i)), epoch(0), NOW).expect("appends");
+    }
     drop(log.read(Offset::ZERO, usize::MAX, log.end(), true).expect("a replica has read it all"));
+    log.offset_for_time(WallMs(NOW.0 + 2), log.end(), ReadFrom::Disk).expect("reads the last batch");
     let slow = log.read_within(ReadBounds { is_for_consumer: true, ..ReadBounds::of(Offset::ZERO..offset(1)) }).expect("reads");
     std::fs::create_dir(folder.path().join("t-0").join(format!("{:020}.log.tmp", 0))).expect("is in the way of a copy");
     log.truncate_to(offset(2), NOW).expect("cuts in place");
