@@ -18,13 +18,14 @@ impl DeclaredUsers {
     /// user may have been commented out. `username` and `password` are how a broker of Kafka's logs in at others, and declare nobody.
     pub fn read(jaas: &str) -> Option<DeclaredUsers> {
         let tokens = tokens(jaas)?;
-        let [Token::Text(module), Token::Text(_flag), options @ .., Token::End] = &tokens[..] else { return None };
+        let [Token::Text(module), Token::Text(flag), options @ .., Token::End] = &tokens[..] else { return None };
         let mut users = BTreeMap::new();
         for option in options.chunks(3) {
             let [Token::Text(name), Token::Is, Token::Text(password)] = option else { return None };
             users.extend(name.strip_prefix("user_").map(|user| (user.to_owned(), Password::new(password))));
         }
-        (module == PLAIN_MODULE).then_some(DeclaredUsers(users))
+        let is_flag = ["required", "requisite", "sufficient", "optional"].iter().any(|known| known.eq_ignore_ascii_case(flag));
+        (module == PLAIN_MODULE && is_flag).then_some(DeclaredUsers(users))
     }
 
     /// Whether there are none.
@@ -58,7 +59,7 @@ fn tokens(mut text: &str) -> Option<Vec<Token>> {
             '/' if behind.starts_with('*') => (None, behind[1..].split_once("*/")?.1),
             '/' => (None, behind.split_once(['\n', '\r']).map_or("", |(_, rest)| rest)),
             '"' | '\'' => option_value(text).map(|(value, rest)| (Some(Token::Text(value)), rest))?,
-            _ if first.is_whitespace() => (None, behind),
+            _ if first.is_ascii_whitespace() => (None, behind),
             _ if is_of_word(first) => {
                 let (word, rest) = text.split_at(text.find(|letter| !is_of_word(letter)).unwrap_or(text.len()));
                 (Some(Token::Text(word.to_owned())), rest)
@@ -145,6 +146,7 @@ mod tests {
             let read: Option<Vec<String>> = DeclaredUsers::read(&format!("{PLAIN_MODULE} required {options}")).map(shown);
             assert_eq!(read.map(|users| users.join(" ")).as_deref(), expected, "{options}");
         }
+        assert!(DeclaredUsers::read(&format!("{PLAIN_MODULE} bogus;")).is_none());
         assert!(DeclaredUsers::read("com.example.PlainLoginModule required;").is_none());
     }
 }
