@@ -745,6 +745,20 @@ fn a_dry_run_shows_what_a_run_would_do() {
 }
 
 #[test]
+fn a_dry_run_says_what_either_side_would_refuse_and_shows_the_rest() {
+    let open = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let (from, to) = (Node::start_with(&open), Node::start_with(&open));
+    ok(&from, &["topic", "create", "a", "b", "-p", "2"], b"");
+    ok(&to, &["topic", "create", "a", "b"], b"");
+    ok(&from, &["acl", "add", "read", "--user", "other", "--group", "*"], b"");
+    ok(&to, &["acl", "add", "describe", "--user", "ANONYMOUS", "--topic", "a"], b"");
+    let shown = klog(&from, &["mirror", from.address(), to.address(), "--dry-run", "--no-headers"], b"");
+    let said = String::from_utf8_lossy(&shown.stderr);
+    assert!(said.contains("topic 'a' in the target") && said.contains("how far earlier runs came"), "{said}");
+    assert_eq!((shown.status.code(), &shown.stdout[..]), (Some(1), &b"b\t2\t0\twould grow from 1\t-\n"[..]));
+}
+
+#[test]
 fn only_the_groups_of_mirrors_are_left_behind_and_no_other_holds_their_positions() {
     let (from, to) = (Node::start(), Node::start());
     ok(&from, &["produce", "t"], b"a\n");

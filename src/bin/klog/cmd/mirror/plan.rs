@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Context as _;
 use klog::client::{AlterOp, Cluster, NewTopic, TopicInfo, together, try_together};
 use klog::types::TopicPartition;
 use serde_json::json;
 
-use super::Mirror;
+use super::{Mirror, Settings};
 use crate::cmd::place::{self, Ends};
 use crate::cmd::topic::copy::like;
 use crate::report::Report;
@@ -19,10 +20,10 @@ impl Mirror {
         let ends = Ends::read(&self.from, &each.concat())?.whole()?;
         let is_there = |tp: &TopicPartition| target.topics.get(&tp.topic).is_some_and(|there| there.partition(tp.partition).is_some());
         let there: Vec<TopicPartition> = each.concat().into_iter().filter(is_there).collect();
-        let noted = match there.is_empty() {
-            true => BTreeMap::new(),
-            false => self.noted(&there, &self.from.client.cluster(), &mut Ends::read(&self.to, &there)?)?,
-        };
+        let noted = || self.noted(&there, &self.from.client.cluster(), &mut Ends::read(&self.to, &there)?);
+        // What would end a run is told, and the rest is shown all the same.
+        let noted = if there.is_empty() { Ok(BTreeMap::new()) } else { noted().context("how far earlier runs came") };
+        let noted = noted.map_err(|error| report.fail(json!({ "topic": null }), error)).unwrap_or_default();
         let left = |tp: &TopicPartition| {
             ends.of(tp).map(|(start, end)| (end - noted.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get())
         };
@@ -41,27 +42,44 @@ impl Mirror {
                     let object = json!({ "topic": name, "partitions": count, "records": records, "target": becomes, "settings": set });
                     report.add(vec![name.to_owned(), count.to_string(), records.to_string(), becomes, shown], object);
                 }
-                Err(error) => report.fail(json!({ "topic": name }), error.context(format!("topic '{name}'"))),
+                Err(error) => report.fail(json!({ "topic": name }), error),
             }
         }
-        if !self.groups.is_empty() {
-            let (wanted, whole) = self.wanted_groups()?;
-            whole?;
-            let names: Vec<String> = wanted.into_keys().collect();
-            if !names.is_empty() {
-                self.talk.note(format!("groups that would be moved in the target, where they are not further there: {}", names.join(", ")));
-            }
+        if let Err(error) = self.tell_groups() {
+            report.fail(json!({ "topic": null }), error);
         }
         report.finish()
     }
 
-    /// The settings that the topic would get in the target. Fails where that would not make it.
-    async fn would_set(&self, topic: &TopicInfo, target: &Cluster) -> anyhow::Result<BTreeMap<String, String>> {
-        let new = NewTopic { replicas: self.replicas, ..like(&self.from.client, topic).await? };
-        if !target.topics.contains_key(&topic.name) {
-            return self.can_make(&new).await.map(|()| new.configs);
+    fn tell_groups(&self) -> anyhow::Result<()> {
+        if self.groups.is_empty() {
+            return Ok(());
+        }
+        let (wanted, whole) = self.wanted_groups()?;
+        let names: Vec<String> = wanted.into_keys().collect();
+        if !names.is_empty() {
+            self.talk.note(format!("groups that would be moved in the target, where they are not further there: {}", names.join(", ")));
+        }
+        whole
+    }
+
+    /// The settings that the topic would get in the target. Fails where a run would.
+    async fn would_set(&self, topic: &TopicInfo, target: &Cluster) -> anyhow::Result<Settings> {
+        let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
+        let new = NewTopic { replicas: self.replicas, ..like(&self.from.client, topic).await.with_context(|| in_the("source"))? };
+        let mut set = self.try_out(topic, new, target.topics.get(&topic.name)).await.with_context(|| in_the("target"))?;
+        set.retain(|name, _| !self.unknown_settings.borrow().contains(name));
+        Ok(set)
+    }
+
+    /// Has the target check what a run would ask of it.
+    async fn try_out(&self, topic: &TopicInfo, new: NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<Settings> {
+        let Some(there) = there else { return self.can_make(&new).await.map(|()| new.configs) };
+        if there.partitions.len() < topic.partitions.len() {
+            self.to.client.admin().create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], true).await?;
         }
         let changes = self.changes(&topic.name, &self.settings_to_change(topic, &new).await, &new.configs).await?;
+        self.alter(&topic.name, &changes, true).await?;
         Ok(changes.into_iter().filter_map(|(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None }).collect())
     }
 }

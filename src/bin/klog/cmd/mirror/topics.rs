@@ -209,12 +209,21 @@ impl Mirror {
     }
 
     async fn change(&self, topic: &TopicName, before: &Settings, now: &Settings) -> Result<(), ClientError> {
-        self.with_known(&self.changes(topic, before, now).await?, async |changes| {
+        self.alter(topic, &self.changes(topic, before, now).await?, false).await
+    }
+
+    pub(super) async fn alter(
+        &self,
+        topic: &TopicName,
+        changes: &BTreeMap<String, AlterOp>,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        self.with_known(changes, async |changes| {
             let changes: Vec<AlterConfig> = changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
             if changes.is_empty() {
                 return Ok(());
             }
-            self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false).await
+            self.to.client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, validate_only).await
         })
         .await
     }
