@@ -159,9 +159,8 @@ impl Mirror {
                 None => continue,
             };
             let is_compacted = targets.get(POLICY).is_some_and(|policy| policy.contains("compact"));
-            if !keeps_less(name, &source, target)
-                && !(is_compacted && COMPACTING.contains(&name.as_str()) && is_lower_limit(&source, target))
-            {
+            let compacts_sooner = is_compacted && COMPACTING.contains(&name.as_str()) && is_lower_limit(&source, target);
+            if !compacts_sooner && !keeps_less(name, &source, target) {
                 changes.insert(name.clone(), AlterOp::Set(source));
                 continue;
             }
