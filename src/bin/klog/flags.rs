@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
+pub use klog::config::items;
 use klog::types::{BrokerId, limits};
 use regex::Regex;
 
@@ -105,11 +106,6 @@ pub fn assignment(matches: &ArgMatches) -> Result<Vec<Vec<BrokerId>>, Failure> {
     assigned.filter(|lists| lists.iter().all(are_distinct)).ok_or_else(|| {
         Failure::usage(format!("--assign {list}: not lists of different broker ids")).hint("1:2,2:3 gives partition 0 to brokers 1 and 2")
     })
-}
-
-/// What stands between the commas of a list, without blanks.
-pub fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// `key=value`.

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, PLAIN_MODULE, SaslMechanism};
-use crate::config::{self, JAAS, Settings};
+use crate::config::{self, JAAS, Settings, items_of};
 
-use super::connection::tls::{CLIENTS, OWN, Tls};
+use super::connection::tls::{CLIENTS, OWN, Tls, set};
 use super::server::{Advertised, ServerConfig, StartError};
 
 const MAP: &str = "listener.security.protocol.map";
@@ -149,7 +149,7 @@ impl ServerConfig {
             }
             let (protocol, settings) = (Protocol::of(&self.settings, &name)?, settings_of(&self.settings, &name));
             for (key, is_needed) in [(OWN, protocol.has_tls), (MECHANISMS, protocol.logs_in)] {
-                if is_needed && !is_set(&settings, key) {
+                if is_needed && set(&settings, key).is_none() {
                     return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });
                 }
             }
@@ -195,24 +195,24 @@ fn check_map(settings: &Settings) -> Result<(), ListenerError> {
     let is_wrong = |pair: &&str| {
         pair.split_once(':').is_none_or(|(name, protocol)| !protocol_of(settings, name.trim()).eq_ignore_ascii_case(protocol.trim()))
     };
-    items(settings, MAP).find(is_wrong).map_or(Ok(()), |pair| Err(ListenerError::Map { pair: pair.to_owned() }))
+    items_of(settings, MAP).find(is_wrong).map_or(Ok(()), |pair| Err(ListenerError::Map { pair: pair.to_owned() }))
 }
 
 /// Whether `controller.listener.names` has that name: such a listener is not for clients.
 pub fn is_controllers(settings: &Settings, name: &str) -> bool {
-    items(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
+    items_of(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
 }
 
 /// Kafka's name of what the listener of that name speaks, as it is written: by `listener.security.protocol.map`, or the name itself.
 pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
-    let mut pairs = items(settings, MAP).filter_map(|pair| pair.split_once(':'));
+    let mut pairs = items_of(settings, MAP).filter_map(|pair| pair.split_once(':'));
     pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
 }
 
 /// A listener that nobody has named is called as what the settings have it speak, unless the map says what Kafka's would.
 fn unnamed(settings: &Settings) -> &'static str {
     match protocol_of(settings, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
-        true => Protocol { has_tls: is_set(settings, OWN), logs_in: is_set(settings, MECHANISMS) }.name(),
+        true => Protocol { has_tls: set(settings, OWN).is_some(), logs_in: set(settings, MECHANISMS).is_some() }.name(),
         false => UNNAMED,
     }
 }
@@ -251,24 +251,16 @@ fn settings_of(settings: &Settings, name: &str) -> Settings {
 
 /// The modules of other mechanisms declare nobody: the users of SCRAM are the cluster's, as in Kafka.
 fn declared_in(settings: &Settings, name: &str) -> Result<Option<DeclaredUsers>, ListenerError> {
-    let module = settings.get(&format!("plain.{JAAS}")).filter(|text| !text.is_empty());
+    let module = set(settings, &format!("plain.{JAAS}"));
     module.map(|text| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
 }
 
 fn sasl_of(settings: &Settings) -> Result<Vec<SaslMechanism>, StartError> {
     let no_such = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
-    let ways = items(settings, MECHANISMS).map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name)));
+    let ways = items_of(settings, MECHANISMS).map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name)));
     let ways: Vec<SaslMechanism> = ways.collect::<Result<_, _>>()?;
     // Commas alone are a list that has lost its names, and no wish to let everybody in.
-    if ways.is_empty() { Err(no_such(&format!("'{}'", settings.get(MECHANISMS).map_or("", String::as_str)))) } else { Ok(ways) }
-}
-
-fn is_set(settings: &Settings, key: &str) -> bool {
-    settings.get(key).is_some_and(|value| !value.is_empty())
-}
-
-fn items<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    settings.get(key).into_iter().flat_map(|list| list.split(',')).map(str::trim).filter(|item| !item.is_empty())
+    if ways.is_empty() { Err(no_such(&format!("'{}'", set(settings, MECHANISMS).unwrap_or_default()))) } else { Ok(ways) }
 }
 
 #[cfg(test)]

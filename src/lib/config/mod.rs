@@ -108,6 +108,16 @@ pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError>
     key.check(text)
 }
 
+/// The parts of a list with commas, without blanks around them; empty ones are left out.
+pub fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+/// The same of a setting; none where it is not set.
+pub fn items_of<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    items(settings.get(key).map_or("", String::as_str))
+}
+
 /// The key of a login module. A node takes it behind the names of a listener and a mechanism.
 pub const JAAS: &str = "sasl.jaas.config";
 

@@ -170,7 +170,7 @@ fn is_replica(text: &str) -> bool {
 
 /// Addresses, each with a number; `None` where it is written otherwise.
 pub(super) fn address_counts(text: &str) -> Option<Vec<(IpAddr, usize)>> {
-    let pairs = text.split(',').map(str::trim).filter(|pair| !pair.is_empty());
+    let pairs = super::items(text);
     pairs
         .map(|pair| {
             pair.rsplit_once(':').and_then(|(address, count)| Some((address.parse::<IpAddr>().ok()?.to_canonical(), count.parse().ok()?)))

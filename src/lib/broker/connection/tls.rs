@@ -37,7 +37,8 @@ pub struct Tls {
     made: Mutex<(Written, Arc<ServerConfig>)>,
 }
 
-fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+/// A setting, unless it is empty.
+pub fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.get(name).map(String::as_str).filter(|value| !value.is_empty())
 }
 

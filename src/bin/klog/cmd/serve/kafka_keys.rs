@@ -2,7 +2,7 @@
 //! Must never know what a flag does.
 
 use klog::broker::{is_controllers, protocol_of};
-use klog::config::Settings;
+use klog::config::{Settings, items_of};
 
 use crate::exit::Failure;
 use crate::flags::items;
@@ -89,10 +89,6 @@ pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
 /// Where Kafka would look for its controllers (KIP-853).
 pub fn controllers(set: &Settings) -> impl Iterator<Item = &str> {
     items_of(set, "controller.quorum.bootstrap.servers")
-}
-
-fn items_of<'a>(set: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    items(set.get(key).map_or("", String::as_str))
 }
 
 /// The one thing in a list.
