@@ -206,7 +206,7 @@ fn settings_that_a_file_takes_back_are_named() {
     place.cluster(&format!("status -b {}", up.stdout.trim())).good();
     place.cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost"))).good();
     // Other verbs go by what was typed, whatever the environment names.
-    for name in ["", "dev"] {
+    for name in ["", "dev", place.clusters().join("dev").to_str().unwrap()] {
         let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", name).output().unwrap();
         Did::of(&down).bad(2, &["which -b does not choose"]);
         let down = place.command(&["cluster", "down", "--profile", "prod"]).env("KLOG_CLUSTER", name).output().unwrap();

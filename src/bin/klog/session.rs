@@ -155,7 +155,9 @@ fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
 /// has and that did not count may be what was missing.
 fn told(error: ClientError, named: &Named) -> anyhow::Error {
     // The cluster to start is the one that is there: another would seem to have lost all topics.
-    if let (By::Nobody, ClientError::NoBroker { .. }, Ok(home)) = (&named.by, &error, cluster::Home::pick(None)) {
+    if let (By::Nobody, ClientError::NoBroker { .. }) = (&named.by, &error)
+        && let Ok(home) = cluster::Home::pick(None)
+    {
         advice::is_about(&home, None, usual_brokers);
     }
     let error = match named.by {

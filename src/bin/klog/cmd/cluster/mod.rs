@@ -56,14 +56,8 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
             items(brokers).next().is_some() && items(brokers).all(|broker| state.nodes.iter().any(|node| is_at(node, broker)))
         })
     };
-    // Inside of `klog cluster run` the variable is a path, and that cluster goes away in any case.
-    let is_in_run = std::env::var(klog::cluster::VARIABLE).is_ok_and(|name| name.contains('/'));
-    // They say which cluster is meant to all other verbs.
-    let other = match typed {
-        Some((brokers, _)) => typed.filter(|_| !are_its_own(brokers)),
-        None => by_file.filter(|_| !is_in_run),
-    };
-    if let Some((_, flag)) = other.filter(|_| name.is_none()) {
+    // They say which cluster is meant to all other verbs, whatever the environment names.
+    if let Some((_, flag)) = typed.or(by_file).filter(|_| name.is_none() && !typed.is_some_and(|(brokers, _)| are_its_own(brokers))) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
