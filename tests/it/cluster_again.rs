@@ -560,3 +560,22 @@ fn what_is_suggested_is_about_the_cluster_that_was_meant() {
     fs::remove_file(&file).unwrap();
     assert!(place.cluster("up -d stage --port auto").good().stderr.contains("need their settings again"));
 }
+
+#[test]
+fn dry_runs_warn_and_fail_as_the_real_ones_do() {
+    let place = Place::with_nodes(1);
+    let said = |words: &str| place.words(&format!("{words} --dry-run")).good().stderr;
+    assert!(said("cluster elect --unclean").contains("acknowledged records may be lost"));
+    place.produce("t", "a\n");
+    place.words("consume t -e -g g").good();
+    assert!(said("topic delete __consumer_offsets").contains("have committed would go with it"));
+    // It has no authorizer.
+    place.words("acl add read --user x --topic t --dry-run").bad(1, &[]);
+}
+
+#[test]
+fn voters_that_stand_still_are_not_only_to_be_started() {
+    let place = Place::with_nodes(3);
+    place.cluster("pause 2 3 --hang").good();
+    place.cluster("add").bad(1, &["klog cluster resume 2 3"]);
+}

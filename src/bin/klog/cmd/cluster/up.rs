@@ -188,7 +188,7 @@ async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], ta
     if let Ok(Ok(differences)) = tokio::time::timeout(DIFFERENCES_MAX, asking).await {
         for difference in differences {
             talk.warn(format!(
-                "{difference} is left as it is: up only makes topics, klog topic apply changes them by a file of topics: alone"
+                "{difference} is left as it is: up only makes topics, klog topic apply changes them (its file has nothing but topics)"
             ));
         }
     }
