@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::security::SecurityConfig;
+use crate::config::items;
 
 /// Settings of a client. Times are Kafka's milliseconds as [`Duration`]s; every default is Kafka's unless it says otherwise.
 #[derive(Clone, Debug, PartialEq)]
@@ -353,8 +354,8 @@ impl ClientConfig {
     /// `security.protocol` too: nothing is sent in clear to whom somebody has named as secure.
     pub fn new(bootstrap_servers: &str) -> ClientConfig {
         let mut config =
-            ClientConfig { bootstrap_servers: list(bootstrap_servers).map(str::to_owned).collect(), ..ClientConfig::default() };
-        for (word, _) in list(bootstrap_servers).filter_map(|server| server.split_once("://")) {
+            ClientConfig { bootstrap_servers: items(bootstrap_servers).map(str::to_owned).collect(), ..ClientConfig::default() };
+        for (word, _) in items(bootstrap_servers).filter_map(|server| server.split_once("://")) {
             // Other words before a server are names of listeners.
             let mut said = SecurityConfig::default();
             said.set_protocol(word.trim_start_matches("kafka+"));
@@ -420,9 +421,4 @@ impl Assignor {
             _ => return None,
         })
     }
-}
-
-/// The items of a property that has commas between them.
-pub(super) fn list(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }

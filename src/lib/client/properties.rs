@@ -4,10 +4,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::config::{Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner, list};
+use super::config::{Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner};
 use super::error::ConfigError;
 use super::security::{LoginMechanism, StoreSource, oauth_module_properties};
 use crate::access::Password;
+use crate::config::items;
 use crate::types::limits;
 
 /// One property.
@@ -93,7 +94,7 @@ pub const PROPERTIES: &[Property] = &[
         key: "bootstrap.servers",
         expects: "host:port,…",
         apply: |c, v| {
-            let servers: Vec<String> = list(v).map(str::to_owned).collect();
+            let servers: Vec<String> = items(v).map(str::to_owned).collect();
             put(&mut c.bootstrap_servers, (!servers.is_empty()).then_some(servers))
         },
     },
@@ -199,7 +200,7 @@ pub const PROPERTIES: &[Property] = &[
         key: "partition.assignment.strategy",
         expects: "a list of range, roundrobin, sticky, cooperative-sticky",
         apply: |c, v| {
-            let assignors: Option<Vec<Assignor>> = list(v).map(Assignor::parse).collect();
+            let assignors: Option<Vec<Assignor>> = items(v).map(Assignor::parse).collect();
             put(&mut c.consumer.assignors, assignors.filter(|assignors| !assignors.is_empty()))
         },
     },
@@ -252,7 +253,7 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "sasl.oauthbearer.extensions",
         expects: "KEY=VALUE,KEY=VALUE with keys of letters",
-        apply: |c, v| c.security.oauth.set_extensions(list(v).map(|one| one.split_once('='))),
+        apply: |c, v| c.security.oauth.set_extensions(items(v).map(|one| one.split_once('='))),
     },
     Property {
         key: "sasl.oauthbearer.header.urlencode",
