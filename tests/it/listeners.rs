@@ -98,6 +98,37 @@ fn a_login_module_says_who_logs_in_by_plain_at_its_listener() {
 }
 
 #[test]
+fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
+    let place = Place::new();
+    let write = |name: &str, text: &str| {
+        let providers = "config.providers=env,dir\nconfig.providers.env.class=EnvVarConfigProvider\n\
+                         config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
+        std::fs::write(place.path(name), format!("{text}\n{providers}")).unwrap();
+        place.path(name).display().to_string()
+    };
+    std::fs::write(place.path("ann"), "s3cret").unwrap();
+    let server = |file: &str| {
+        let module = format!("PlainLoginModule required user_ann=\"${{dir:{}:{file}}}\";", place.path("").display());
+        let listener = "listeners=SASL_PLAINTEXT://:0\nsasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_plaintext.plain.sasl.jaas.config";
+        write("server.properties", &format!("{listener}=org.apache.kafka.common.security.plain.{module}"))
+    };
+    place.klog(&["serve", "-c", &server("none")]).bad(2, &["line 3: ${dir:", ":none}: No such file"]);
+    let node = Node::start_with(&["-c", &server("ann")]);
+    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=${env:PASSWORD}";
+    let client = write("client.properties", &format!("{login}\nbasic.auth.user.info=${{env:OF_ANOTHER}}"));
+    let with = |password: Option<&str>, words: &[&str]| {
+        let mut command = place.command(words);
+        command.args(["-b", node.address(), "-F", &client]).env_remove("PASSWORD").envs(password.map(|password| ("PASSWORD", password)));
+        Did::of(&command.output().unwrap())
+    };
+    with(Some("s3cret"), &["topic", "list"]).good();
+    with(Some("other"), &["topic", "list"]).bad(1, &["invalid credentials"]);
+    with(None, &["topic", "list"]).bad(2, &["line 4: ${env:PASSWORD}: the environment has no such variable"]);
+    with(None, &["topic", "list", "-X", "sasl.password=s3cret"]).good();
+    assert!(with(Some("s3cret"), &["profile", "set", "p"]).good().stderr.contains("passwords too"));
+}
+
+#[test]
 fn connections_are_counted_over_all_listeners() {
     let node = Node::start_with(&["--set", MAP, "--set", "listeners=PLAINTEXT://:0,OUT://127.0.0.1:0", "--set", "max.connections=1"]);
     let mut first = Raw::connect(node.address()).unwrap();

@@ -13,6 +13,7 @@ use crate::flags::{in_kafkas_words, typed_properties};
 use crate::output::Talk;
 use crate::profiles::Profile;
 use crate::text::properties::{self, Entry};
+use crate::text::providers::Providers;
 
 /// The property that names brokers.
 pub const BROKERS: &str = "bootstrap.servers";
@@ -48,6 +49,8 @@ pub struct ClientFile {
     pub brokers: Option<String>,
     /// The others, by Kafka's names; a client takes them in this order.
     pub properties: Vec<(String, String)>,
+    /// Whether a variable in it stood for something from elsewhere.
+    pub has_variables: bool,
 }
 
 /// The file that was typed, if any.
@@ -70,19 +73,30 @@ impl ClientFile {
     /// Reads the one that was typed, and says what of it does not count. Without one there are no properties.
     pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<ClientFile> {
         let Some(path) = typed(matches) else { return Ok(ClientFile::default()) };
-        let entries: Vec<Entry> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(renamed).collect();
+        let mut entries: Vec<Entry> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(renamed).collect();
+        let typed: Vec<&str> = typed_properties(matches).map(|(key, _)| key).collect();
+        // What -X says may be there because the file's value is of no use here.
+        let counts = |entry: &Entry| !typed.iter().any(|key| replaces(key, &entry.key));
+        let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
+        let providers = Providers::take_from(&mut entries);
+        for entry in &mut entries {
+            match providers.resolved(&entry.value) {
+                Ok(value) => file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value,
+                Err(why) if counts(entry) && is_binding(&entry.key) => {
+                    return Err(Failure::usage(format!("{path}, line {}: {why}", entry.line)).into());
+                }
+                Err(_) => {}
+            }
+        }
         // As in Java, what a login module says counts less than a property of its own, wherever that stands.
         let (modules, others): (Vec<Entry>, _) = entries.into_iter().partition(|entry| oauth_module(&entry.key, &entry.value).is_some());
         let of_module = |Entry { line, key, value }: Entry| {
             oauth_module(&key, &value).into_iter().flatten().map(move |(key, value)| Entry { line, key: key.to_owned(), value })
         };
         let entries: Vec<Entry> = modules.into_iter().flat_map(of_module).chain(others).collect();
-        let typed: Vec<&str> = typed_properties(matches).map(|(key, _)| key).collect();
         let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
-        let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let (mut probe, mut passed_over) = (ClientConfig::default(), Vec::new());
-        // What -X says may be there because the file's value is of no use here.
-        for entry in entries.iter().filter(|entry| !typed.iter().any(|key| replaces(key, &entry.key))) {
+        for entry in entries.iter().filter(|entry| counts(entry)) {
             match value_of(entry, codec, &mut probe).with_context(|| format!("{path}, line {}", entry.line))? {
                 None => passed_over.push(if entry.is_named() { entry.key.clone() } else { format!("line {}", entry.line) }),
                 Some(value) if entry.key == BROKERS => file.brokers = Some(value),
@@ -117,6 +131,10 @@ impl ClientFile {
     }
 }
 
+fn is_binding(key: &str) -> bool {
+    BINDING.iter().any(|begin| key.starts_with(begin))
+}
+
 fn renamed(Entry { line, key, value }: Entry) -> Entry {
     let (key, value) = in_kafkas_words((&key, &value));
     Entry { line, key: key.to_owned(), value: value.to_owned() }
@@ -142,7 +160,7 @@ fn value_of(Entry { key, value, .. }: &Entry, codec: &str, probe: &mut ClientCon
             Ok(Some(small))
         }
         // A line that ends in a backslash has the next one in its value, and that may have a password.
-        Err(ConfigError::BadValue { key, value, expected }) if BINDING.iter().any(|begin| key.starts_with(begin)) => {
+        Err(ConfigError::BadValue { key, value, expected }) if is_binding(key) => {
             Err(ConfigError::BadValue { key, value: shown_key(&value), expected }.into())
         }
         Err(ConfigError::BadValue { .. }) => Ok(None),

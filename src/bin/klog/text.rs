@@ -9,5 +9,6 @@ pub mod jsonl;
 pub mod offsets;
 pub mod positions;
 pub mod properties;
+pub mod providers;
 pub mod row;
 pub mod time;

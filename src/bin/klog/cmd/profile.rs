@@ -89,6 +89,9 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         properties.into_iter().for_each(|(key, value)| keep(&mut profile.properties, key, value));
         Ok(())
     })?;
+    if given.has_variables {
+        talk.note(format!("'{name}' keeps what the variables of {} stand for now, passwords too", given.path));
+    }
     done(name, "set", talk)
 }
 

@@ -10,6 +10,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Vis
 
 use crate::exit::Failure;
 use crate::text::properties;
+use crate::text::providers::Providers;
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
@@ -17,18 +18,23 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
     if path.extension().is_some_and(|extension| extension == "properties") {
         // A file that was written for Kafka has several lines that are not for klog.
         let mut refused = Vec::new();
-        for entry in properties::read(path).with_context(reading)? {
+        let mut entries = properties::read(path).with_context(reading)?;
+        let providers = Providers::take_from(&mut entries);
+        for entry in entries {
             // The next line has become a part of this one, and whatever refuses the value later would show it.
             if !entry.key.ends_with(JAAS) && entry.value.contains(JAAS) {
                 refused.push(format!("line {}: it has {JAAS} in its value: does it end in a backslash?", entry.line));
                 continue;
             }
-            let Err(why) = take(&entry.key, &entry.value) else { continue };
+            let Ok(value) = providers.resolved(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
+                continue;
+            };
+            let Err(why) = take(&entry.key, &value) else { continue };
             let why = match entry.key.as_str() {
                 // Who only takes it out has each node of a cluster run alone.
                 "zookeeper.connect" => "klog has no ZooKeeper: one node needs nothing in its place, several need controller.quorum.voters",
                 known if entry.value.is_empty() && start_key(known).is_some() => &why,
-                _ if entry.is_named() && !entry.value.contains('=') => &why,
+                _ if entry.is_named() && !value.contains('=') => &why,
                 _ => "it is no setting that klog takes",
             };
             refused.push(format!("line {}: {why}", entry.line));
