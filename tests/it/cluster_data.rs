@@ -212,6 +212,14 @@ fn settings_that_a_file_takes_back_are_named() {
         let down = place.command(&["cluster", "down", "--profile", "prod"]).env("KLOG_CLUSTER", name).output().unwrap();
         Did::of(&down).bad(2, &["which --profile does not choose"]);
     }
+    let with_file = |text: &str| {
+        fs::write(place.path("client.properties"), text).unwrap();
+        place.cluster(&format!("status -F {}", place.path("client.properties").display()))
+    };
+    with_file("client.id=x").good();
+    with_file(&format!("bootstrap.servers={}", up.stdout)).good();
+    with_file("metadata.broker.list=127.0.0.1:1").bad(2, &["which -F does not choose"]);
+    place.cluster("status -F none").bad(2, &["which -F does not choose"]);
     place.klog(&["cluster", "down", "-b", ""]).bad(2, &["which -b does not choose"]);
 }
 

@@ -58,6 +58,12 @@ pub fn typed(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("properties").map(String::as_str)
 }
 
+/// What that has for [`BROKERS`], if anything. One that cannot be read may name any, and gives an empty text.
+pub fn brokers(matches: &ArgMatches) -> Option<String> {
+    let Ok(entries) = properties::read(typed(matches)?) else { return Some(String::new()) };
+    entries.into_iter().map(renamed).rfind(|entry| entry.key == BROKERS).map(|entry| entry.value)
+}
+
 /// Whether setting `key` leaves nothing of `other`.
 pub fn replaces(key: &str, other: &str) -> bool {
     let is_in_jaas = key == "sasl.jaas.config" && ["sasl.username", "sasl.password"].contains(&other);

@@ -25,12 +25,12 @@ use klog::config;
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::advice;
 use crate::exit::cluster::{NOT_STARTED, failure};
 use crate::exit::{Failure, Silent};
 use crate::flags::{items, text, texts};
 use crate::output::Talk;
 use crate::session::usual_brokers;
+use crate::{advice, client_file};
 
 /// When a person begins to wonder.
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
@@ -48,8 +48,9 @@ pub fn program() -> anyhow::Result<PathBuf> {
 fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let name = name(matches)?;
     let picked = pick(name);
-    let by_file = [("profile", "--profile"), ("properties", "-F")].into_iter().find(|(id, _)| text(matches, id).is_some());
-    let typed = crate::session::typed_brokers(matches);
+    let in_file = client_file::brokers(matches);
+    let typed = crate::session::typed_brokers(matches).or(in_file.as_deref().map(|brokers| (brokers, "-F")));
+    let by_profile = text(matches, "profile").map(|_| "--profile");
     let are_its_own = |brokers: &str| {
         let state = picked.as_ref().ok().and_then(|home| home.read().ok()?);
         state.is_some_and(|state| {
@@ -57,7 +58,8 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
         })
     };
     // They say which cluster is meant to all other verbs, whatever the environment names.
-    if let Some((_, flag)) = typed.or(by_file).filter(|_| name.is_none() && !typed.is_some_and(|(brokers, _)| are_its_own(brokers))) {
+    let other = typed.map_or(by_profile, |(brokers, flag)| (!are_its_own(brokers)).then_some(flag));
+    if let Some(flag) = other.filter(|_| name.is_none()) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
