@@ -717,10 +717,12 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
 fn a_target_with_records_is_compacted_no_more_than_it_was() {
     let (from, to) = (Node::start(), Node::start());
     ok(&from, &["topic", "create", "t", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=0"], b"");
+    ok(&from, &["topic", "config", "set", "lag", "max.compaction.lag.ms=1000"], b"");
     ok(&to, &["topic", "create", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=9000000"], b"");
     ["t", "lag"].into_iter().for_each(|topic| drop(ok(&to, &["produce", topic, "-K:"], b"k:old\n")));
     let said = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
     assert!(said.contains("so it deletes by age or size what the source keeps"), "{said}");
+    assert!(said.contains("stays at max.compaction.lag.ms") && !said.contains("INVALID_CONFIG"), "{said}");
     check(&to, &["topic", "config", "get", "t", "cleanup.policy", "--no-headers"], "cleanup.policy\tdelete\tdefault\n");
     check(&to, &["topic", "config", "get", "lag", "min.compaction.lag.ms", "--no-headers"], "min.compaction.lag.ms\t9000000\ttopic\n");
 }
@@ -742,6 +744,11 @@ fn a_dry_run_shows_what_a_run_would_do() {
         assert!(String::from_utf8_lossy(&shown.stderr).contains("not further there: g\n"), "{shown:?}");
     }
     assert_eq!(klog(&from, &[&dry[..], &["--replicas", "3"]].concat(), b"").status.code(), Some(1));
+    for side in [&from, &to] {
+        ok(side, &["produce", "new"], b"a\n");
+    }
+    let said = String::from_utf8(klog(&from, &[&dry[..], &["-t", "new", "--groups", ".*"]].concat(), b"").stderr).unwrap();
+    assert!(said.contains("has records already") && !said.contains("groups that"), "{said}");
 }
 
 #[test]

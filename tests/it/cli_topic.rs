@@ -56,6 +56,7 @@ fn fewer_replicas_are_applied_only_after_asking() {
     };
     apply(2, &[]).good();
     apply(1, &[]).bad(1, &["Keep fewer replicas of t?"]);
+    assert!(apply(1, &["--dry-run"]).good().stderr.contains("it would be asked: Keep fewer replicas of t?"));
     assert!(apply(1, &["-y"]).good().stdout.contains("t\treplicas\t2\t1\t"));
     assert!(apply(2, &[]).good().stdout.contains("t\treplicas\t1\t2\t"));
 }

@@ -223,7 +223,8 @@ impl Mirror {
     }
 
     /// Where to go on in these topics, but for the partitions that are read already.
-    fn begin(&self, topics: &[TopicInfo], read: &BTreeSet<TopicPartition>, follow: bool) -> anyhow::Result<Begin> {
+    fn begin(&self, topics: &[TopicInfo], read: &BTreeSet<TopicPartition>) -> anyhow::Result<Begin> {
+        let follow = self.follows;
         let mut tps = Vec::new();
         let mut gone = BTreeSet::new();
         let ask = async |topic: &TopicInfo| match place::ask_partitions(&self.from, topic.name.as_str(), None).await {
@@ -259,32 +260,40 @@ impl Mirror {
             }
         }
         gone.iter().try_for_each(|topic| self.lose(topic))?;
+        self.tell_seams(&tps, &noted, &ends, &target);
         let mut total = 0;
-        let mut added = BTreeSet::new();
         for tp in &tps {
             let Some((start, end)) = ends.of(tp) else { continue };
-            if start < end && !noted.contains_key(tp) && target.of(tp).is_some_and(|(start, end)| start < end) {
-                added.insert(tp.topic.as_str());
-            }
-            // Of a target that was just made the source's start is noted as 0, wherever it lies.
-            if let Some((at, _)) = noted.get(tp).filter(|(_, trail)| *trail != Trail::default()) {
-                place::tell_skipped(self.talk, tp, *at..start, None);
-                if end < *at && !follow {
-                    let later = "what has taken their offsets comes with --follow, or once the log is longer than it was";
-                    self.talk.warn(format!("{tp} is mirrored up to offset {at}, and has lost records since: {later}"));
-                }
-            }
             let (at, epoch) = noted.get(tp).filter(|(at, _)| start <= *at).map_or((start, None), |(at, trail)| (end.min(*at), trail.epoch));
             total += (end - at).get();
             if follow || at < end {
                 positions.push((tp.clone(), Position::resumed(at, epoch), (!follow).then_some(end)));
             }
         }
+        Ok(Begin { positions, noted, as_of, total })
+    }
+
+    /// Says where what is to be mirrored of these partitions does not go on from what the target has: it may come twice, or with a gap.
+    fn tell_seams(&self, tps: &[TopicPartition], noted: &Settled, source: &Ends, target: &Ends) {
+        let mut added = BTreeSet::new();
+        for tp in tps {
+            let Some((start, end)) = source.of(tp) else { continue };
+            if start < end && !noted.contains_key(tp) && target.of(tp).is_some_and(|(start, end)| start < end) {
+                added.insert(tp.topic.as_str());
+            }
+            // Of a target that was just made the source's start is noted as 0, wherever it lies.
+            if let Some((at, _)) = noted.get(tp).filter(|(_, trail)| *trail != Trail::default()) {
+                place::tell_skipped(self.talk, tp, *at..start, None);
+                if end < *at && !self.follows {
+                    let later = "what has taken their offsets comes with --follow, or once the log is longer than it was";
+                    self.talk.warn(format!("{tp} is mirrored up to offset {at}, and has lost records since: {later}"));
+                }
+            }
+        }
         if !added.is_empty() {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
             self.talk.note(format!("the target has records already, and gets all of the source's after them: {names}"));
         }
-        Ok(Begin { positions, noted, as_of, total })
     }
 
     /// What earlier runs noted of these partitions, as far as it is true of the topics that have their names now, on both sides.
@@ -319,7 +328,7 @@ impl Mirror {
             return Ok(());
         }
         relay.lead(&routes(&topics))?;
-        let begin = self.begin(&topics, &read, true)?;
+        let begin = self.begin(&topics, &read)?;
         match relay.read(&begin.positions, &begin.noted, &begin.as_of) {
             // One of them has changed meanwhile: the next checkpoint looks again.
             Err(error) if is_gone(&error) => return Ok(()),
@@ -375,7 +384,7 @@ impl Mirror {
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let topics = self.make_all(later(&source), &*self.target()?)?;
         anyhow::ensure!(!topics.is_empty(), "no topic is left to be mirrored");
-        let mut begin = self.begin(&topics, &BTreeSet::new(), true)?;
+        let mut begin = self.begin(&topics, &BTreeSet::new())?;
         // A commit has room for the last steps of a trail alone, and groups that lag need the earlier ones.
         for (tp, whole) in salvaged {
             if let Some(noted) = begin.noted.get_mut(&tp).filter(|noted| noted.0 == whole.0) {
@@ -388,7 +397,7 @@ impl Mirror {
     /// `later` says which topics of a source are wanted, where it goes on for ever.
     fn run(&self, topics: &[TopicInfo], later: Option<Later<'_>>) -> anyhow::Result<()> {
         let follow = later.is_some();
-        let begin = self.begin(topics, &BTreeSet::new(), follow)?;
+        let begin = self.begin(topics, &BTreeSet::new())?;
         let mut stop = Stop::install(self.talk)?;
         let mut relay = self.relay(topics, &begin)?;
         let began = Instant::now();

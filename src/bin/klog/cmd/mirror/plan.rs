@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
-use klog::client::{AlterOp, Cluster, NewTopic, TopicInfo, together, try_together};
+use klog::client::{AlterOp, Cluster, GroupKind, NewTopic, TopicInfo, together, try_together};
 use klog::types::TopicPartition;
 use serde_json::json;
 
 use super::{Mirror, Settings};
+use crate::cmd::group::share_group;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::topic::copy::like;
 use crate::report::Report;
@@ -20,7 +21,12 @@ impl Mirror {
         let ends = Ends::read(&self.from, &each.concat())?.whole()?;
         let is_there = |tp: &TopicPartition| target.topics.get(&tp.topic).is_some_and(|there| there.partition(tp.partition).is_some());
         let there: Vec<TopicPartition> = each.concat().into_iter().filter(is_there).collect();
-        let noted = || self.noted(&there, &self.from.client.cluster(), &mut Ends::read(&self.to, &there)?);
+        let noted = || {
+            let mut targets = Ends::read(&self.to, &there)?;
+            let noted = self.noted(&there, &self.from.client.cluster(), &mut targets)?;
+            self.tell_seams(&there, &noted, &ends, &targets);
+            anyhow::Ok(noted)
+        };
         // What would end a run is told, and the rest is shown all the same.
         let noted = if there.is_empty() { Ok(BTreeMap::new()) } else { noted().context("how far earlier runs came") };
         let noted = noted.map_err(|error| report.fail(json!({ "topic": null }), error)).unwrap_or_default();
@@ -28,7 +34,7 @@ impl Mirror {
             ends.of(tp).map(|(start, end)| (end - noted.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get())
         };
         let settings = self.to.wait(together(topics.iter().map(|topic| self.would_set(topic, target))));
-        for ((topic, tps), settings) in topics.iter().zip(each).zip(settings) {
+        for ((topic, tps), settings) in topics.iter().zip(&each).zip(settings) {
             let (name, count, records) = (topic.name.as_str(), topic.partitions.len(), tps.iter().filter_map(left).sum::<i64>());
             let becomes = match target.topics.get(&topic.name).map(|there| there.partitions.len()) {
                 None => "would be made".to_owned(),
@@ -45,18 +51,27 @@ impl Mirror {
                 Err(error) => report.fail(json!({ "topic": name }), error),
             }
         }
-        if let Err(error) = self.tell_groups() {
+        if let Err(error) = self.tell_groups(&each.concat(), &mut report) {
             report.fail(json!({ "topic": null }), error);
         }
         report.finish()
     }
 
-    fn tell_groups(&self) -> anyhow::Result<()> {
+    fn tell_groups(&self, tps: &[TopicPartition], report: &mut Report) -> anyhow::Result<()> {
         if self.groups.is_empty() {
             return Ok(());
         }
         let (wanted, whole) = self.wanted_groups()?;
-        let names: Vec<String> = wanted.into_keys().collect();
+        let admin = self.from.client.admin();
+        let committed = self.from.wait(together(wanted.keys().map(|group| admin.group_offsets(group, Some(tps)))));
+        let mut names = Vec::new();
+        for ((group, kind), committed) in wanted.iter().zip(committed) {
+            match committed {
+                _ if *kind == GroupKind::Share => report.fail(json!({ "topic": null, "group": group }), share_group(group)),
+                Err(error) => report.fail(json!({ "topic": null, "group": group }), error),
+                Ok(committed) => names.extend((!committed.is_empty()).then_some(group.as_str())),
+            }
+        }
         if !names.is_empty() {
             self.talk.note(format!("groups that would be moved in the target, where they are not further there: {}", names.join(", ")));
         }

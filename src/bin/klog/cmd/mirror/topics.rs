@@ -22,7 +22,7 @@ const SETTINGS_AT_ONCE: usize = 20;
 const UNKNOWN_SETTING: &str = "Unknown topic config name: ";
 const POLICY: &str = "cleanup.policy";
 /// For how long a compacted topic keeps what is outdated.
-const COMPACTING: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
+const COMPACTING: [&str; 3] = ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {

@@ -81,9 +81,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.note(format!("everything is as {} says", if path == "-" { "stdin" } else { path }));
     }
     let mut report = Report::new(talk, "steps", &["topic", "what", "from", "to", "result"]);
-    if !dry {
-        confirm(&session, &steps, matches, talk)?;
-    }
+    confirm(&session, &steps, matches, talk)?;
     let mut has_failed = false;
     // The steps of a topic's settings go in one request: all of them or none.
     for group in by_request(steps) {
@@ -248,7 +246,7 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
         return Ok(());
     }
     let yes = matches.get_flag("yes");
-    if !yes && !talk.json {
+    if !yes && !talk.json && !talk.dry {
         let rows: Vec<Vec<String>> = steps.iter().map(|step| step.row("planned")).collect();
         talk.table(&["topic", "what", "from", "to", "result"], &rows)?;
     }
@@ -262,6 +260,11 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
         (0 < unset_count).then(|| format!("Take {unset_count} settings back?")),
     ];
     let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    if talk.dry {
+        // Who has tried it may go on with -y, and would never see it.
+        talk.note(format!("it would be asked: {question}"));
+        return Ok(());
+    }
     Ok(session.confirm_about(talk, &question, yes, &steps.iter().map(Step::topic).collect())?)
 }
 

@@ -154,7 +154,11 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
         let (to, mut object) = (changed(entry, &change.op), config_json(entry));
         let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
         // What is not said, or in other units, may be less.
-        if to.as_deref().filter(|to| !to.contains(' ')).map_or(DELETING.contains(&name), |to| keeps_less(name, to, is)) {
+        if to
+            .as_deref()
+            .filter(|to| change.op != AlterOp::Delete || !to.contains(' '))
+            .map_or(DELETING.contains(&name), |to| keeps_less(name, to, is))
+        {
             talk.note(format!("{topic} might delete records that it keeps with {name}={is}"));
         }
         object["to"] = json!(to);
