@@ -5,10 +5,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use klog::config::text;
+use klog::config::{items, text};
 
 use super::properties::{self, Entry};
-use crate::flags::items;
 
 /// The key with the names of providers; those of their classes and parameters begin with it.
 pub const PROVIDERS: &str = "config.providers";
