@@ -6,6 +6,7 @@ use klog::types::Uuid;
 use klog::wire::api::k08_offset_commit as commit;
 use klog::wire::api::k09_offset_fetch as fetch;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::wire::api::k15_describe_groups::DescribeGroupsRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k37_create_partitions as grow;
 use klog::wire::api::k44_incremental_alter_configs as alter;
@@ -200,6 +201,8 @@ fn settings_topics_and_restarts_reach_a_group_that_runs() {
     let mut member = Member::new("m");
     let joined = told(&mut conn, &member);
     assert_eq!((joined.error_code, joined.heartbeat_interval_ms), (0, 5_000));
+    let as_classic = conn.call(6, &DescribeGroupsRequest { groups: vec![GROUP.to_owned()], ..Default::default() });
+    assert_eq!(as_classic.groups[0].error_message, Some(format!("Group {GROUP} is not a classic group.")));
     assert_eq!(member.told(joined), [0]);
     member.reads.insert(0, 0);
 

@@ -129,6 +129,12 @@ fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
 }
 
 #[test]
+fn a_socket_that_was_handed_over_is_shown_by_its_address() {
+    let shown = Place::with_nodes(1).words("config get --broker 1 listeners").good().stdout;
+    assert!(shown.contains("PLAINTEXT://127.0.0.1:"), "{shown}");
+}
+
+#[test]
 fn connections_are_counted_over_all_listeners() {
     let node = Node::start_with(&["--set", MAP, "--set", "listeners=PLAINTEXT://:0,OUT://127.0.0.1:0", "--set", "max.connections=1"]);
     let mut first = Raw::connect(node.address()).unwrap();

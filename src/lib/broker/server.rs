@@ -230,12 +230,16 @@ impl Server {
         let mut own = Vec::new();
         config.check_listeners()?;
         let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
-        let more = config.more_listeners.iter_mut().map(|more| (&more.listen, &mut more.advertise));
-        let all: Vec<_> = [(&config.listen, &mut config.advertise)].into_iter().chain(more).collect();
+        let more = config.more_listeners.iter_mut().map(|more| (&mut more.listen, &mut more.advertise));
+        let all: Vec<_> = [(&mut config.listen, &mut config.advertise)].into_iter().chain(more).collect();
         for (at, advertise) in all {
             let (socket, address) = bind(at, &mut own).await?;
             if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
                 advertised.port = address.port();
+            }
+            // Whoever asks for `listeners` wants an address.
+            if at.starts_with("fd:") {
+                *at = address.to_string();
             }
             sockets.push(socket);
             addresses.push(address);

@@ -1,7 +1,7 @@
 //! Key 15, DescribeGroups: the members of groups, and what they were given.
 
 use crate::access::AclOperation;
-use crate::group::{Described, DescribedMember, GroupError, GroupState, InstanceId};
+use crate::group::{Described, DescribedMember, GroupError, GroupState, Groups, InstanceId};
 use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, ResponseGroup, ResponseMember};
 
 use super::super::context::Context;
@@ -21,9 +21,10 @@ pub async fn handle(cx: &Context, version: i16, request: DescribeGroupsRequest) 
             continue;
         }
         let operations = if request.include_authorized_operations { cx.operations(On::Group(&group_id)) } else { NOT_ASKED };
-        let described = match cx.node.read_group(&group_id, |groups| groups.describe(&group_id)).await {
-            Ok(Some(described)) => known(group_id, described),
-            Ok(None) => missing(version, group_id),
+        let describe = |groups: &Groups| groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some());
+        let described = match cx.node.read_group(&group_id, describe).await {
+            Ok(Ok(described)) => known(group_id, described),
+            Ok(Err(is_of_consumers)) => missing(version, group_id, is_of_consumers),
             Err(unavailable) => {
                 ResponseGroup { error_code: to_wire::unavailable(unavailable).code(), group_id, ..ResponseGroup::default() }
             }
@@ -55,11 +56,11 @@ fn member(member: DescribedMember) -> ResponseMember {
     }
 }
 
-fn missing(version: i16, group_id: String) -> ResponseGroup {
+fn missing(version: i16, group_id: String, is_of_consumers: bool) -> ResponseGroup {
     let dead = ResponseGroup { group_state: GroupState::Dead.name().to_owned(), ..ResponseGroup::default() };
     if version < MISSING_GROUPS_FROM {
         return ResponseGroup { group_id, ..dead };
     }
-    let error_message = Some(format!("Group {group_id} not found."));
+    let error_message = Some(format!("Group {group_id} {}.", if is_of_consumers { "is not a classic group" } else { "not found" }));
     ResponseGroup { error_code: to_wire::group(GroupError::GroupNotFound).code(), error_message, group_id, ..dead }
 }
