@@ -98,6 +98,20 @@ fn it_can_be_suspended() {
 }
 
 #[test]
+fn what_was_typed_ahead_is_no_keys() {
+    let place = Place::with_nodes(1);
+    let (top, mut shell) = (place.command(&["top"]), std::process::Command::new("sh"));
+    shell.args(["-c", "read line; exec $0 top", env!("CARGO_BIN_EXE_klog")]);
+    shell.envs(top.get_envs().filter_map(|(name, value)| Some((name, value?)))).env_remove("KLOG_BROKERS");
+    let mut live = Terminal::start(shell);
+    // The one key that does the same before the first picture as after it.
+    live.press("\nq");
+    live.shows("controller");
+    live.press("q");
+    live.ends();
+}
+
+#[test]
 fn keys_act_on_nodes_of_a_local_cluster() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();

@@ -44,7 +44,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let wanted = wanted(matches)?;
     let session = Session::open_parallel(session::config_with(matches, talk, session::Own { defaults: PATIENCE, needs: &[] })?)?;
-    let live = !talk.json && !matches.get_flag("once") && io::stdout().is_terminal();
+    let can_draw = io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
+    let live = !talk.json && !matches.get_flag("once") && can_draw;
     // Who watches may wait for a topic; a snapshot without it would look as if it were idle.
     let missing = match texts(matches, "topic").is_empty() || live {
         true => Vec::new(),
@@ -160,7 +161,8 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                             let home = home.clone();
                             tasks.spawn(async move { Some(keys::act(home, deed, id).await) });
                         }
-                        (Some(_) | None, _) => hand.message = "only nodes of a local cluster can be acted on".to_owned(),
+                        (Some(_), None) => (),
+                        (None, _) => hand.message = "only nodes of a local cluster can be acted on".to_owned(),
                     },
                     None => (),
                 }

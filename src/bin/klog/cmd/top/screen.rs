@@ -4,15 +4,19 @@
 use std::io;
 
 use klog::types::visible;
+use nix::sys::termios::{FlushArg, tcflush};
 use ratatui::crossterm::ExecutableCommand;
 use ratatui::crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
-use ratatui::text::Line;
+use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, Row, Table};
 use ratatui::{DefaultTerminal, Frame};
 
 use super::picture::{GROUP_HEADERS, NODE_HEADERS, Picture, TOPIC_HEADERS};
+
+/// The cells between two columns.
+const SPACING: u16 = 2;
 
 /// The terminal while it is ours: raw, on its other screen. Dropping it gives it back; a panic does before it says anything.
 pub struct Screen {
@@ -36,6 +40,8 @@ impl Screen {
         let screen = Screen { terminal: ratatui::try_init()? };
         // Or the letters of what is pasted by mistake were keys, and killed nodes.
         io::stdout().execute(EnableBracketedPaste)?;
+        // So would those of the next command, which somebody has typed ahead.
+        let _ = tcflush(io::stdin(), FlushArg::TCIFLUSH);
         Ok(screen)
     }
 
@@ -79,19 +85,67 @@ fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
     frame.render_widget(Line::from(known).style(Modifier::DIM), keys);
 }
 
-/// Columns as wide as what is in them, as far as the rows that fit.
+/// Columns as wide as what is in them. Whatever does not fit is left out as a whole or marked: a part of a number is another number.
 fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], rows: Vec<(Vec<String>, Style)>) {
-    let fitting = rows.into_iter().take(usize::from(area.height.saturating_sub(1)));
+    let (all_count, room) = (rows.len(), usize::from(area.height.saturating_sub(1)));
+    let fitting = rows.into_iter().take(if all_count <= room { room } else { room.saturating_sub(1) });
     let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
-    let widths = (0..headers.len()).map(|at| {
-        let header = headers.get(at).map_or(0, |header| header.len());
-        let cells = rows.iter().filter_map(|(cells, _)| cells.get(at)).map(|cell| cell.chars().count());
-        Constraint::Length(u16::try_from(cells.max().unwrap_or(0).max(header)).unwrap_or(u16::MAX))
-    });
-    let widths: Vec<Constraint> = widths.collect();
-    let rows = rows.into_iter().map(|(cells, style)| Row::new(cells).style(style));
-    let header = Row::new(headers.iter().map(|header| header.to_uppercase())).style(Modifier::DIM);
-    frame.render_widget(Table::new(rows, widths).header(header).column_spacing(2), area);
+    let more_count = all_count - rows.len();
+    let widest = |(at, header): (usize, &&str)| {
+        rows.iter().filter_map(|(cells, _)| cells.get(at)).map(|cell| width_of(cell)).fold(header.len(), usize::max)
+    };
+    let widths = fitted(&headers.iter().enumerate().map(widest).collect::<Vec<_>>(), usize::from(area.width));
+    let row = |cells: Vec<String>| Row::new(cells.iter().zip(&widths).map(|(cell, width)| shortened(cell, *width)));
+    let header = row(headers.iter().map(|header| header.to_uppercase()).collect()).style(Modifier::DIM);
+    let rows = rows.into_iter().map(|(cells, style)| row(cells).style(style));
+    let columns = widths.iter().map(|width| Constraint::Length(u16::try_from(*width).unwrap_or(u16::MAX)));
+    frame.render_widget(Table::new(rows, columns).header(header).column_spacing(SPACING), area);
+    if let Some(last) = area.rows().next_back().filter(|_| 0 < more_count) {
+        frame.render_widget(Line::from(format!("… and {more_count} more")).style(Modifier::DIM), last);
+    }
+}
+
+/// The widths of those columns that have room. The first, which has the names, gives way down to half of it; the last takes what is left.
+fn fitted(wanted: &[usize], room: usize) -> Vec<usize> {
+    /// Less of the last column says nothing.
+    const LAST_MIN: usize = 8;
+    let Some((names, others)) = wanted.split_first() else { return Vec::new() };
+    let spacing = usize::from(SPACING);
+    let of_others: usize = others.iter().map(|width| spacing + width).sum();
+    let first = room.saturating_sub(of_others).max(room / 2).min(*names);
+    let (mut widths, mut left) = (vec![first], room - first);
+    for (at, width) in others.iter().enumerate() {
+        left = left.saturating_sub(spacing);
+        if left < *width {
+            widths.extend((at + 1 == others.len() && LAST_MIN <= left).then_some(left));
+            break;
+        }
+        widths.push(*width);
+        left -= width;
+    }
+    widths
+}
+
+/// Without its middle: names that are alike differ at their ends as often as at their beginnings.
+fn shortened(text: &str, width: usize) -> String {
+    if width_of(text) <= width {
+        return text.to_owned();
+    }
+    let up_to = |letters: &mut dyn Iterator<Item = char>, room: usize| -> Vec<char> {
+        let mut taken = 0;
+        let fits = |letter: &char| {
+            taken += width_of(letter.encode_utf8(&mut [0; 4]));
+            taken <= room
+        };
+        letters.take_while(fits).collect()
+    };
+    let (head, tail) = (up_to(&mut text.chars(), width / 2), up_to(&mut text.chars().rev(), width.saturating_sub(1) / 2));
+    head.into_iter().chain(['…']).chain(tail.into_iter().rev()).collect()
+}
+
+/// In cells of a terminal.
+fn width_of(text: &str) -> usize {
+    Span::raw(text).width()
 }
 
 #[cfg(test)]
@@ -180,6 +234,18 @@ mod tests {
         let (taken, given_back) = (said.find("\x1b[?1049h").unwrap(), said.find("\x1b[?1049l").unwrap());
         assert!(said.find("\x1b[?2004h").unwrap() < said.find("\x1b[?2004l").unwrap(), "what is pasted is marked meanwhile: {said:?}");
         assert!(taken < given_back && given_back < said.find("on purpose").unwrap(), "{said:?}");
+    }
+
+    #[test]
+    fn nothing_is_cut_without_a_mark() {
+        let topics = (1..=9).map(|number| topic(&format!("com.example.payments.settlement.events.v{number}"), 1_234_567, 1, &[1, 2]));
+        let picture = Picture::of(None, &look(1, topics.collect(), &[("注文処理グループ", 1, 1)]));
+        for width in 20..140 {
+            let shown = lines(&picture, &Hand::default(), width, 17);
+            let has = |words: &str| shown.iter().any(|line| line.contains(words));
+            assert!(has(".v1") && has(".v2") && has("… and 5 more") && has("123") == has("1234567"), "{shown:#?}");
+            assert!(has("注") && has("プ") && (width < 80 || has("1234567") && has("理")), "{shown:#?}");
+        }
     }
 
     #[test]
