@@ -74,7 +74,7 @@ fn man_pages_render_without_warnings() {
 }
 
 /// What is typed before the tab key, and the last word that klog gets then.
-const COMPLETED: [(&str, &str); 20] = [
+const COMPLETED: [(&str, &str); 21] = [
     ("klog prod", "produce"),
     ("klog produce --partitione", "--partitioner"),
     ("klog consume --isolation un", "uncommitted"),
@@ -93,6 +93,7 @@ const COMPLETED: [(&str, &str); 20] = [
     ("klog topic delete --profile there ", "elsewhere"),
     ("klog --profile there consume --topic=", "--topic=elsewhere"),
     ("klog --profile th", "there"),
+    ("klog consume orders --isol", "--isolation"),
     ("klog-consume ord", "orders"),
     ("klog-topic descr", "describe"),
 ];

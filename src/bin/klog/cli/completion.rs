@@ -25,6 +25,8 @@ pub fn script(shell: Shell) -> String {
     match shell {
         Shell::Bash => script + &BASH.replace("LINKS", &links),
         Shell::Zsh => {
+            // After `*::` no flag is completed any more, which is right only where the rest is another command's.
+            let script = script.replace("\n'*::", "\n'*:").replace("\n'*:command -- ", "\n'*::command -- ");
             let script = script.replace("compdef klog\n", &format!("compdef klog {links}\n"));
             script.replace("compdef _klog klog\n", &format!("compdef _klog klog {links}\n")).replacen("_klog() {", ZSH, 1)
         }
