@@ -1,8 +1,10 @@
 //! What a person at a terminal sees of verbs that talk: questions, tables, how far the work is, and a cluster in the foreground.
 
-use std::process::Command;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
 
 use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use crate::between::Watched;
 use crate::cli_records::{check, lines, ok};
@@ -200,4 +202,78 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
         assert_eq!(asking.ended(), Some(code), "{asks}");
     }
     assert_eq!(ok(&node, &["consume", "t", "-e"], b""), b"a\nb\n");
+}
+
+#[test]
+fn a_line_that_the_terminal_has_cut_is_not_stored() {
+    let node = Node::start();
+    let mut typing = klog(&node, "produce t");
+    typing.shows("^D ends");
+    let whole = "b".repeat(4094);
+    for (line, answer) in [("a".repeat(6000), "record 1: a terminal cuts lines"), (format!("{whole}\n\x04"), "1 record")] {
+        typing.press(&format!("{line}\n"));
+        typing.showed(answer);
+    }
+    assert_eq!(typing.ended(), Some(1));
+    check(&node, &["consume", "t", "-e"], &format!("{whole}\n"));
+}
+
+#[test]
+fn what_is_said_stands_above_the_progress_line() {
+    let (node, place) = (Node::start(), Place::new());
+    let good = "{\"value\":\"a\"}\n";
+    std::fs::write(place.path("lines"), format!("{}bad\n{}", good.repeat(40), good.repeat(1000))).unwrap();
+    let writer = klog(&node, &format!("produce t -J --rate 20 -l {}", place.path("lines").display()));
+    writer.shows("klog: record 41");
+    assert!(writer.text().lines().any(|line| line.starts_with("klog: record 41")), "{}", writer.text());
+}
+
+/// In a shell that has the terminal for its own, with `$K` for klog.
+fn script(place: &Place, flags: &str, script: &str) -> Terminal {
+    let mut command = Command::new("setsid");
+    command.args(["--ctty", "bash", flags, script]).env("K", env!("CARGO_BIN_EXE_klog")).env_remove("KLOG_BROKERS");
+    command.envs(place.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
+    Terminal::start(command)
+}
+
+#[test]
+fn a_script_ends_with_the_verb_that_a_key_has_broken_off() {
+    let place = Place::with_nodes(1);
+    std::fs::write(place.path("lines"), lines(1..=1000)).unwrap();
+    let produce = format!("produce t -T --rate 10 -l {}", place.path("lines").display());
+    for verb in [produce.as_str(), "cluster run -n 1 -- sh -c 'echo 1; exec cat'"] {
+        let mut running = script(&place, "-c", &format!("echo; $K {verb}; echo went on"));
+        running.shows("\n1\n");
+        running.press("\x03");
+        assert_eq!(running.ended(), None, "{verb}");
+    }
+}
+
+#[test]
+fn the_key_for_quitting_is_the_commands_alone() {
+    let inner = r#"trap "echo heard \$((++n))" QUIT; echo waiting; while [ "$n" != 2 ]; do read -t 0.05; done; exit 7"#;
+    let place = Place::new();
+    let mut running = script(&place, "-c", &format!("exec $K cluster run -n 1 -- bash -c '{inner}'"));
+    running.shows("waiting");
+    running.press("\x1c");
+    running.shows("heard 1");
+    running.signal(Signal::SIGQUIT);
+    assert_eq!(running.ended(), Some(7));
+}
+
+/// Its stdout is a terminal that is gone, and no signal says so.
+#[test]
+fn a_cluster_that_cannot_be_shown_any_more_is_still_taken_down() {
+    let (place, pty) = (Place::new(), nix::pty::openpty(None, None).unwrap());
+    // The screen's end is to be open here alone.
+    nix::fcntl::fcntl(&pty.master, nix::fcntl::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC)).unwrap();
+    let mut command = place.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
+    let mut up = command.stdout(pty.slave).stderr(Stdio::piped()).spawn().unwrap();
+    let mut pictures = BufReader::new(up.stderr.take().unwrap()).lines().map(Result::unwrap).filter(|line| line.contains("^C takes"));
+    pictures.nth(1).unwrap();
+    drop(pty.master);
+    pictures.nth(2).unwrap();
+    kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGHUP).unwrap();
+    assert!(up.wait().unwrap().success());
+    assert_eq!(place.state_of(1), "stopped");
 }

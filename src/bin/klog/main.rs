@@ -17,12 +17,18 @@ mod text;
 mod threads;
 
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let words = verb_of_link(std::env::args_os().collect());
-    output::finish(cli::run(words))
+    let code = output::finish(cli::run(words));
+    if code != ExitCode::SUCCESS {
+        let _ = std::io::stdout().flush();
+        signals::pass_key_on();
+    }
+    code
 }
 
 /// Multi-call: through a link named `klog-produce` the binary is `klog produce`.

@@ -7,12 +7,13 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::process::ExitCode;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
-use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -23,6 +24,9 @@ use crate::exit::{Failure, Silent, explain, is_broken_pipe};
 
 /// Whether failures go to stdout as JSON. It is a static because a failure may come before any flag is understood.
 static JSON: AtomicBool = AtomicBool::new(false);
+
+/// The progress line, while there is one.
+static DRAWN: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
 
 /// Failures are JSON objects from here on.
 pub fn use_json() {
@@ -55,11 +59,15 @@ pub fn failure(failure: &Failure) {
         let _ = writeln!(io::stdout(), "{}", json!({ "error": failure.json() }));
         return;
     }
-    let mut stderr = io::stderr().lock();
-    let _ = writeln!(stderr, "klog: {}", harmless(&failure.message));
-    if let Some(hint) = &failure.hint {
-        let _ = writeln!(stderr, "  hint: {}", harmless(hint));
-    }
+    let hint = failure.hint.as_ref().map(|hint| format!("  hint: {}\n", harmless(hint)));
+    to_stderr(&format!("klog: {}\n{}", harmless(&failure.message), hint.unwrap_or_default()));
+}
+
+/// In one write, so that nobody else's comes between its parts; and above the progress line, whose next picture would wipe some of it away.
+fn to_stderr(lines: &str) {
+    let write = || _ = io::stderr().write_all(lines.as_bytes());
+    let drawn = DRAWN.lock().ok().and_then(|drawn| drawn.as_ref()?.upgrade());
+    drawn.map_or_else(write, |bar| bar.suspend(write));
 }
 
 /// Names of groups and clients hold whatever somebody chose: a terminal must not take it for commands, nor a person a line of it for one of
@@ -154,8 +162,7 @@ impl Talk {
 
     fn say(&self, text: &str) {
         let _ = io::stdout().flush();
-        // In one write, so that nobody else's comes between its parts.
-        let _ = io::stderr().write_all(format!("klog: {}\n", harmless(&advice::aimed(text))).as_bytes());
+        to_stderr(&format!("klog: {}\n", harmless(&advice::aimed(text))));
     }
 
     /// Writes the one JSON object of this command. That of a dry run says so: whoever reads it later has not seen the flags.
@@ -224,6 +231,9 @@ impl Talk {
         let _ = io::stderr().flush();
         let mut answer = String::new();
         let read = io::stdin().lock().read_line(&mut answer);
+        if !answer.ends_with('\n') {
+            to_stderr("\n");
+        }
         match (read, answer.trim().to_ascii_lowercase().as_str()) {
             (Ok(_), "y" | "yes") => Ok(()),
             (Ok(_) | Err(_), _) => Err(Failure::failed("unconfirmed", "nothing was done")),
@@ -288,9 +298,9 @@ impl Progress {
         let bar = bar.with_position(position).with_elapsed(self.started.elapsed());
         bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(5));
         let template = match (self.unit, self.length) {
-            (Unit::Bytes, Some(_)) => "{msg} {bar:30} {bytes}/{total_bytes} {rate} {left}",
+            (Unit::Bytes, Some(_)) => "{msg} {wide_bar} {bytes}/{total_bytes} {rate} {left}",
             (Unit::Bytes, None) => "{msg} {bytes} {rate}",
-            (Unit::Records | Unit::Partitions, Some(_)) => "{msg} {bar:30} {human_pos}/{human_len} {rate} {left}",
+            (Unit::Records | Unit::Partitions, Some(_)) => "{msg} {wide_bar} {human_pos}/{human_len} {rate} {left}",
             (Unit::Records | Unit::Partitions, None) => "{msg} {human_pos} {rate}",
         };
         if let Ok(style) = ProgressStyle::with_template(template) {
@@ -303,6 +313,9 @@ impl Progress {
             bar.set_style(style.with_key("rate", rate).with_key("left", left));
         }
         bar.set_message(self.what.clone());
+        if let Ok(mut drawn) = DRAWN.lock() {
+            *drawn = Some(bar.downgrade());
+        }
         bar
     }
 

@@ -2,14 +2,18 @@
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use klog::cluster::{End, Ends};
+use nix::libc::{SI_KERNEL, SIGINT};
 use nix::sys::signal::{Signal, killpg, raise};
-use nix::unistd::tcgetpgrp;
+use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use signal_hook::low_level::emulate_default_handler;
 use tokio::sync::watch;
 
 use crate::output::Talk;
@@ -18,12 +22,46 @@ use crate::output::Talk;
 const LINGERS_AFTER: Duration = Duration::from_secs(3);
 const LINGERING: &str = "what was begun is still being finished; a second signal ends at once, without that";
 
+/// Each SIGINT with who has sent it.
+static INTERRUPTS: Mutex<Option<SignalsInfo<WithRawSiginfo>>> = Mutex::new(None);
+
 /// What ^C or ^Z do where the terminal acts on them itself: everybody for whom it works hears of it.
 pub fn as_by_key(signal: Signal) {
     let _ = match tcgetpgrp(io::stdin()) {
         Ok(group) => killpg(group, signal),
         Err(_) => raise(signal),
     };
+}
+
+/// Whether the terminal of stdout works for somebody else just now, as after ^Z and `bg`.
+pub fn is_in_background() -> bool {
+    tcgetpgrp(io::stdout()).is_ok_and(|group| group != getpgrp())
+}
+
+/// Takes over the signals that end a verb. Needs a runtime around it.
+pub fn ends() -> io::Result<Ends> {
+    let ends = Ends::new()?;
+    if let Ok(mut interrupts) = INTERRUPTS.lock()
+        && interrupts.is_none()
+    {
+        *interrupts = Some(SignalsInfo::new([SIGINT])?);
+    }
+    Ok(ends)
+}
+
+/// Whether ^C was pressed since [`ends`], or since this was asked last.
+pub fn take_key() -> bool {
+    let Ok(mut interrupts) = INTERRUPTS.lock() else { return false };
+    let sent: Vec<_> = interrupts.iter_mut().flat_map(SignalsInfo::pending).collect();
+    sent.iter().any(|sent| sent.si_code == SI_KERNEL)
+}
+
+/// For a verb that has failed: ends by ^C where that was pressed. A shell, which has heard it too, takes any exit code to mean that the key was
+/// dealt with, and goes on with its script or loop.
+pub fn pass_key_on() {
+    if take_key() {
+        let _ = emulate_default_handler(SIGINT);
+    }
 }
 
 /// This thread leaves these signals to the main one: that may hold them back, and knows of one before it does anything else.
@@ -65,7 +103,7 @@ impl Stop {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut ends = {
             let _inside = runtime.enter();
-            Ends::new()?
+            ends()?
         };
         let has_come = ends.has_come()?;
         let (sender, asked) = watch::channel(false);
@@ -74,7 +112,9 @@ impl Stop {
             runtime.block_on(ends.next());
             sender.send_replace(true);
             on_first();
-            std::process::exit(runtime.block_on(second(&mut ends, talk)).code().into());
+            let end = runtime.block_on(second(&mut ends, talk));
+            pass_key_on();
+            std::process::exit(end.code().into());
         })?;
         Ok(Stop { asked, has_come })
     }

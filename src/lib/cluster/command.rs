@@ -9,12 +9,13 @@ use std::process::ExitStatus;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use nix::libc::{SI_KERNEL, SIGINT};
+use nix::libc::{SI_KERNEL, SIGINT, SIGQUIT};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use tokio::process::{Child, Command};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use super::home::{Home, VARIABLE};
@@ -57,6 +58,8 @@ pub async fn run(
     let brokers = state.brokers();
     let mut watch = Watch::new(home, state);
     let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
+    // ^\ is the command's, too: a JVM shows its threads, and goes on.
+    let (mut quits, mut quit) = (SignalsInfo::<WithRawSiginfo>::new([SIGQUIT])?, signal(SignalKind::quit())?);
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
     let mut child = command
@@ -86,6 +89,12 @@ pub async fn run(
                 break status?;
             }
             changes = watch.changes() => note(changes, &mut ended),
+            _ = quit.recv() => {
+                let is_ours_alone = quits.pending().last().is_some_and(|sent| sent.si_code != SI_KERNEL);
+                if let Some(id) = child.id().filter(|_| is_ours_alone) {
+                    let _ = kill(Pid::from_raw(id.cast_signed()), Signal::SIGQUIT);
+                }
+            }
             asked = ends.next() => {
                 // The command has got it, too, and may go on, as an interpreter does, or take its time to clean up.
                 if asked == End::Interrupt && interrupts.pending().last().is_some_and(|sent| sent.si_code == SI_KERNEL) {

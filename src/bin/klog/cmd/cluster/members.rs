@@ -1,7 +1,7 @@
 //! `klog cluster add` and `decommission`: nodes that come and go for good.
 
 use clap::ArgMatches;
-use klog::cluster::{Begun, Cluster, Ends, Home, Move, PortChoice};
+use klog::cluster::{Begun, Cluster, Home, Move, PortChoice};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -11,6 +11,7 @@ use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
 use crate::report::{count_of, list_of};
+use crate::signals;
 
 /// Adds a node.
 pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -21,7 +22,7 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Some(Err(error)) => return Err(Failure::usage(format!("--port {error}")).into()),
     };
     let added = runtime()?.block_on(async {
-        let mut ends = Ends::new()?;
+        let mut ends = signals::ends()?;
         let mut cluster = interruptible_by(&mut ends, talk, "waiting for another command", Cluster::open(&home)).await?;
         let id = cluster.next_id().map_err(failure)?;
         let voters_count = |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
@@ -93,7 +94,7 @@ fn show_moves(moves: &[Move], talk: Talk) -> anyhow::Result<()> {
 
 /// What moves is found out anew: the cluster may have changed since it was asked about.
 async fn take_out(home: &Home, id: BrokerId, talk: Talk) -> anyhow::Result<Vec<Move>> {
-    let mut ends = Ends::new()?;
+    let mut ends = signals::ends()?;
     let mut cluster = interruptible_by(&mut ends, talk, "waiting for another command", Cluster::open(home)).await?;
     let mut begun = Begun::default();
     let going = async {

@@ -30,6 +30,7 @@ use crate::exit::{Failure, Silent};
 use crate::flags::{items, text, texts};
 use crate::output::Talk;
 use crate::session::usual_brokers;
+use crate::signals;
 use crate::{advice, client_file};
 
 /// When a person begins to wonder.
@@ -143,7 +144,7 @@ fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
 
 /// Waits for something that a signal ends early, and then undoes itself; shows that it waits when it takes long.
 pub async fn interruptible<T>(talk: Talk, what: &str, work: impl Future<Output = Result<T, ClusterError>>) -> anyhow::Result<T> {
-    interruptible_by(&mut Ends::new()?, talk, what, work).await
+    interruptible_by(&mut signals::ends()?, talk, what, work).await
 }
 
 /// The same for a command that waits more than once. Signals that were taken over once end nothing by themselves any more, so all of it has the

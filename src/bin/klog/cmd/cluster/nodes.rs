@@ -11,6 +11,7 @@ use super::{failure, home, interruptible, interruptible_by, node_ids, program, r
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::report::{Report, count_of, list_of};
+use crate::signals;
 
 /// How long a rolling restart waits until no partition lacks a replica.
 const WHOLE_MAX: Duration = Duration::from_secs(120);
@@ -200,7 +201,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let rolling = matches.get_flag("rolling");
     let mut report = report(talk);
     runtime()?.block_on(async {
-        let mut ends = Ends::new()?;
+        let mut ends = signals::ends()?;
         let opening = async {
             let mut cluster = Cluster::open(&home).await?;
             cluster.settle().await?;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use clap::ArgMatches;
-use klog::cluster::{self, Died, Ended, Ends, NODES_DEFAULT, Plan, ThrowAway};
+use klog::cluster::{self, Died, End, Ended, NODES_DEFAULT, Plan, ThrowAway};
 
 use super::{count, failure, interruptible_by, program, runtime, settings};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
+use crate::signals;
 
 /// Runs the command and returns its exit code.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -22,6 +23,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     super::tell_overruled(&plan, talk);
     let ended = runtime()?.block_on(run_command(&plan, &words, talk))?;
     drop(away);
+    if ended.code != End::Interrupt.code() {
+        // The command has dealt with any ^C.
+        signals::take_key();
+    }
     match ended.code {
         // The command may not have noticed, but what it tested was not whole.
         0 if !ended.died.is_empty() => Err(Silent(FAILED).into()),
@@ -31,7 +36,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 }
 
 async fn run_command(plan: &Plan, words: &[OsString], talk: Talk) -> anyhow::Result<Ended> {
-    let mut ends = Ends::new()?;
+    let mut ends = signals::ends()?;
     let up = interruptible_by(&mut ends, talk, "starting the nodes", plan.up()).await?;
     let state = up.cluster.state().clone();
     // The command has the cluster now, and may change it.

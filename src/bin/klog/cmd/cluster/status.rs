@@ -40,7 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// One picture after the other.
 pub async fn draw(state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
     let status = Status::of(state).await;
-    if io::stdout().is_terminal() {
+    if io::stdout().is_terminal() && !talk.json {
         // Home, then clear: less flicker than the other way round.
         io::stdout().write_all(b"\x1b[H\x1b[2J")?;
     }

@@ -23,6 +23,7 @@ use crate::flags::{text, texts};
 use crate::output::Talk;
 use crate::report::list_of;
 use crate::session::usual_brokers;
+use crate::signals;
 
 /// Between two pictures of a cluster in the foreground.
 const SHOW_EVERY: Duration = Duration::from_secs(1);
@@ -39,7 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let detach = matches.get_flag("detach");
     let has_lost_state = plan.home.exists() && plan.home.read().is_ok_and(|state| state.is_none());
     runtime()?.block_on(async {
-        let mut ends = Ends::new()?;
+        let mut ends = signals::ends()?;
         let began = Instant::now();
         let again = if detach { "up -d" } else { "up" };
         let up = interruptible_by(&mut ends, talk, "starting the nodes", plan.up()).await.map_err(|error| match plan.anew {
@@ -219,8 +220,9 @@ async fn stay(home: &Home, state: &ClusterState, mut ends: Ends, talk: Talk) -> 
                 }
             }
             _ = next.tick() => match home.read() {
-                Ok(Some(state)) if draws => {
-                    status::draw(&state, talk).await?;
+                Ok(Some(state)) if draws && !signals::is_in_background() => {
+                    // A terminal that is gone fails before its signal is heard, and the nodes are still to be stopped.
+                    let _ = status::draw(&state, talk).await;
                     said.iter().for_each(|words| talk.note(words));
                     talk.note(END);
                 }

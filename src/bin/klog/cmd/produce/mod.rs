@@ -234,6 +234,12 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
         }
         loop {
             match shape.step(&bytes[taken..], at_end) {
+                Ok(Step::Record(_, consumed)) if source.is_cut_within(read + taken as u64, consumed) => {
+                    fed.records += 1;
+                    let reason = format!("a terminal cuts lines at {} bytes; a pipe or -l FILE does not", source::TYPED_BYTES_MAX);
+                    sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
+                    taken += consumed;
+                }
                 Ok(Step::Record(parsed, consumed)) => {
                     fed.records += 1;
                     taken += consumed;

@@ -1,5 +1,6 @@
 //! Where the bytes come from: read in large pieces, given on in whole records, never held back while nothing else comes.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
@@ -8,6 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::sys::termios::{LocalFlags, tcgetattr};
 
 use crate::output::is_abandoned;
 use crate::signals::{Ready, StopFd};
@@ -16,6 +18,8 @@ use crate::signals::{Ready, StopFd};
 const CHUNK_BYTES: usize = 1 << 20;
 /// For so long a long record is read on before its end is looked for again.
 const READ_ON_FOR: Duration = Duration::from_millis(100);
+/// So much of a line a terminal keeps that lets it be edited (termios(3)); the rest it drops without a word.
+pub const TYPED_BYTES_MAX: usize = 4095;
 
 /// A file or stdin.
 pub struct Source<'a> {
@@ -25,6 +29,9 @@ pub struct Source<'a> {
     is_stdin: bool,
     /// A terminal that is gone does not say any more that it is one.
     is_typed: bool,
+    /// How many bytes were read, and where among them lines end that a terminal may have cut.
+    read_len: u64,
+    cuts: BTreeSet<u64>,
     length: Option<u64>,
     stop: &'a StopFd,
     buffer: Vec<u8>,
@@ -73,6 +80,8 @@ impl<'a> Source<'a> {
             file,
             waits: regular.is_none(),
             is_stdin: false,
+            read_len: 0,
+            cuts: BTreeSet::new(),
             length,
             stop,
             buffer: Vec::new(),
@@ -84,6 +93,11 @@ impl<'a> Source<'a> {
     /// Whether a person types it.
     pub fn is_typed(&self) -> bool {
         self.is_typed
+    }
+
+    /// Whether a terminal may have dropped something among these `len` bytes, which begin `at` so many from the start.
+    pub fn is_cut_within(&self, at: u64, len: usize) -> bool {
+        self.is_typed && self.cuts.range(at..at + len as u64).next().is_some()
     }
 
     /// How many bytes there are in all, where that is known.
@@ -161,6 +175,12 @@ impl<'a> Source<'a> {
                 Ok(0) if self.is_typed && is_abandoned(&self.file) => return Ok(Filled::Stopped),
                 Ok(0) => return Ok(Filled::End),
                 Ok(count) => {
+                    let read = &self.buffer[self.to..self.to + count];
+                    let is_edited = || tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON));
+                    self.read_len += count as u64;
+                    if self.is_typed && TYPED_BYTES_MAX <= read.strip_suffix(b"\n").unwrap_or(read).len() && is_edited() {
+                        self.cuts.insert(self.read_len - 1);
+                    }
                     self.to += count;
                     return Ok(Filled::More);
                 }
