@@ -249,6 +249,19 @@ impl Talk {
     pub fn progress(&self, what: &str, length: Option<u64>, unit: Unit) -> Progress {
         Progress { shown: self.draws(), started: Instant::now(), what: what.to_owned(), length, unit, bar: None }
     }
+
+    /// The same for work of which nobody knows how far it is.
+    pub async fn waiting<T>(self, what: &str, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        tokio::select! {
+            done = &mut work => return done,
+            () = tokio::time::sleep(SHOWN_AFTER), if self.draws() => (),
+        }
+        // It goes from the screen when it is dropped, whatever ends the wait.
+        let bar = drawn(ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_message(what.to_owned()));
+        bar.enable_steady_tick(Duration::from_millis(100));
+        work.await
+    }
 }
 
 /// What a progress line counts.
@@ -273,7 +286,16 @@ pub struct Progress {
     bar: Option<ProgressBar>,
 }
 
+/// When a person begins to wonder.
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
+
+/// From here on what is said stands above it.
+fn drawn(bar: ProgressBar) -> ProgressBar {
+    if let Ok(mut drawn) = DRAWN.lock() {
+        *drawn = Some(bar.downgrade());
+    }
+    bar
+}
 
 impl Progress {
     /// Tells how far the work is. Cheap enough to call for every chunk.
@@ -313,10 +335,7 @@ impl Progress {
             bar.set_style(style.with_key("rate", rate).with_key("left", left));
         }
         bar.set_message(self.what.clone());
-        if let Ok(mut drawn) = DRAWN.lock() {
-            *drawn = Some(bar.downgrade());
-        }
-        bar
+        drawn(bar)
     }
 
     /// Takes the line away.

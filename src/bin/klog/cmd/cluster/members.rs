@@ -6,7 +6,7 @@ use klog::types::BrokerId;
 use serde_json::json;
 
 use super::end::tell_if_left;
-use super::{failure, home, interruptible_by, node_id, program, runtime, shown, unless_kept};
+use super::{failure, home, interruptible_by, node_id, program, runtime, unless_kept};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
@@ -57,7 +57,7 @@ pub fn decommission(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Nobody's turn is taken for a look and a question: others need not wait until it is answered.
     let state = Cluster::peek(&home).map_err(failure)?;
     // Nothing is to be undone yet: a signal ends this, and the question below, as it ends any program.
-    let mut moves = runtime.block_on(shown(talk, "asking what the node has", state.moves_off(id))).map_err(failure)?;
+    let mut moves = runtime.block_on(talk.waiting("asking what the node has", state.moves_off(id))).map_err(failure)?;
     if dry || !yes {
         show_moves(&moves, talk)?;
     }

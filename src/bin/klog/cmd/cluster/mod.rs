@@ -14,11 +14,9 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use indicatif::{ProgressBar, ProgressDrawTarget};
 use klog::client::with_port;
 use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState};
 use klog::config;
@@ -32,9 +30,6 @@ use crate::output::Talk;
 use crate::session::usual_brokers;
 use crate::signals;
 use crate::{advice, client_file};
-
-/// When a person begins to wonder.
-const SHOWN_AFTER: Duration = Duration::from_secs(1);
 
 fn runtime() -> anyhow::Result<Runtime> {
     Builder::new_current_thread().enable_all().build().context("starting the runtime")
@@ -156,22 +151,9 @@ pub async fn interruptible_by<T>(
     work: impl Future<Output = Result<T, ClusterError>>,
 ) -> anyhow::Result<T> {
     tokio::select! {
-        done = shown(talk, what, work) => done.map_err(|error| failure(error).into()),
+        done = talk.waiting(what, work) => done.map_err(|error| failure(error).into()),
         end = ends.next() => Err(Silent(end.code()).into()),
     }
-}
-
-/// Waits, and shows that when it takes long.
-async fn shown<T>(talk: Talk, what: &str, work: impl Future<Output = T>) -> T {
-    let mut work = std::pin::pin!(work);
-    tokio::select! {
-        done = &mut work => return done,
-        () = tokio::time::sleep(SHOWN_AFTER), if talk.draws() => (),
-    }
-    // It goes from the screen when it is dropped, whatever ends the wait.
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_message(what.to_owned());
-    bar.enable_steady_tick(Duration::from_millis(100));
-    work.await
 }
 
 /// Says how a setting is taken back that the cluster keeps: one that a node does not take ends each of its starts. `up` is how the cluster
