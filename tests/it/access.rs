@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use klog::access::Password;
+use klog::broker::{FirstUser, Server};
+use klog::client::{Client, ClientConfig};
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::{FetchRequest, RequestPartition, RequestTopic as FetchedTopic};
 use klog::wire::api::k03_metadata as k03;
@@ -21,6 +24,7 @@ use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp}
 use crate::cli_records::{check, klog, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
+use crate::trio::Nodes;
 
 #[track_caller]
 fn refused(node: &Node, arguments: &[&str], input: &[u8], status: i32, told: &str) {
@@ -350,6 +354,21 @@ fn a_fetch_waits_no_longer_than_a_login_holds() {
     raw.send(12, &FetchRequest { topics, min_bytes: 1, max_wait_ms: i32::MAX, ..FetchRequest::default() }).unwrap();
     // On a busy machine the login has run out by then, and the connection ends instead.
     raw.read_frame().expect("it ends in time");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_not_the_controller_has_the_first_user_made() {
+    let nodes = Nodes::start(1, &[]).await;
+    let mut config = nodes.config(2, "127.0.0.1:0".to_owned(), "127.0.0.1:0".to_owned());
+    config.first_user = Some(FirstUser { name: "admin".to_owned(), password: Password::new("s3cret".to_owned()) });
+    config.settings.insert("sasl.enabled.mechanisms".to_owned(), "SCRAM-SHA-256,SCRAM-SHA-512".to_owned());
+    let joined = Server::start(config).await.unwrap();
+    for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
+        let mut client = ClientConfig::new(&joined.address().to_string());
+        let login = [("security.protocol", "SASL_PLAINTEXT"), ("sasl.username", "admin"), ("sasl.password", "s3cret")];
+        login.into_iter().chain([("sasl.mechanism", mechanism)]).for_each(|(key, value)| client.set(key, value).unwrap());
+        Client::connect(client).await.unwrap();
+    }
 }
 
 #[test]

@@ -545,3 +545,14 @@ fn partitions_that_were_filled_in_turn_are_followed_without_a_rest_after_each() 
     consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "300", "-f", "%p\n"]);
     consume.timeout(LONG / 3).assert().success().stdout(lines(0..=299));
 }
+
+#[test]
+fn a_position_that_is_gone_is_replaced_as_auto_offset_reset_says() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "-J"], b"{\"value\":\"gone\"}\n\n{\"value\":\"old\",\"timestamp\":5}\n{\"value\":\"new\"}\n");
+    ok(&node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
+    ok(&node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
+    let refused = klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("offset 0 is out of range") && refused.status.code() == Some(1));
+    check(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=by_duration:PT1H"], "new\n");
+}

@@ -355,3 +355,37 @@ fn a_dry_run_promises_nothing_that_cannot_be() {
         assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
     }
 }
+
+/// The new replica asks for offset 0, which its leader has no more.
+#[test]
+fn a_move_takes_what_is_left_of_a_trimmed_topic() {
+    let place = Place::with_nodes(2);
+    place.words("topic create t --assign 1").good();
+    place.produce("t", &lines(1..=10));
+    place.words("topic trim t -o 8 -y").good();
+    place.words("topic replicas t --assign 2 -y").good();
+    assert_eq!(place.klog(&["consume", "t", "-e", "-f", "%o:%s "]).good().stdout, "8:9 9:10 ");
+}
+
+#[test]
+fn a_move_that_waits_for_a_node_is_shown_and_can_be_taken_back() {
+    let place = Place::with_nodes(3);
+    place.words("topic create t --assign 1").good();
+    place.cluster("stop 3").good();
+    place.words("topic replicas t --assign 1:3 -y --timeout 1s").bad(1, &["broker 3 is not in sync after 1 s", "--cancel"]);
+    assert_eq!(place.words("topic replicas --no-headers").good().stdout, "t\t0\t1\t1,3\tmoving\n");
+    assert_eq!(place.words("topic replicas t --cancel -y --no-headers").good().stdout, "t\t0\t1,3\t1\ttaken back\n");
+    assert_eq!(place.words("topic replicas --no-headers").good().stdout, "");
+}
+
+#[test]
+fn a_topic_packs_records_as_its_setting_says() {
+    let node = Node::start();
+    for (name, codec) in [("uncompressed", Compression::None), ("snappy", Compression::Snappy), ("lz4", Compression::Lz4)] {
+        ok(&node, &["topic", "create", name, "-c", &format!("compression.type={name}")], b"");
+        ok(&node, &["produce", name, "-z", "gzip"], lines(1..=100).as_bytes());
+        check(&node, &["consume", name, "-e"], &lines(1..=100));
+        let stored = std::fs::read(node.data().join(format!("{name}-0/{:020}.log", 0))).unwrap();
+        assert_eq!(BatchView::first(&stored).unwrap().header().attributes.compression(), Ok(codec));
+    }
+}

@@ -421,3 +421,18 @@ fn an_id_is_one_word_of_the_command_that_a_hint_suggests() {
     drop(input);
     assert_eq!(ended(child).0, Some(0));
 }
+
+/// Brokers measure the age of those that have ended, too.
+#[test]
+fn only_open_transactions_are_listed_by_their_age() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "--txn", "ended"], b"a\n");
+    let (child, stdin) = writer(&node, "t", "open");
+    until("the open one alone", LONG, || {
+        let listed = text(&node, &["txn", "list", "--longer-than", "1ms", "--no-headers"]);
+        (listed.starts_with("open\tOngoing") && listed.lines().count() == 1).then_some(())
+    });
+    assert_eq!(text(&node, &["txn", "list", "--longer-than", "1h", "--no-headers"]), "");
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+}
