@@ -123,6 +123,8 @@ fn keys_act_on_nodes_of_a_local_cluster() {
         let nodes = status["nodes"].as_array().unwrap();
         nodes.iter().map(|node| node["state"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
+    live.press("k");
+    live.shows("no node is chosen");
     live.press("3i");
     live.shows("node 3 is cut off from the others");
     live.shows("running (cut off from 1,2");

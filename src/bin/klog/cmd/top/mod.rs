@@ -142,7 +142,7 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
             () = stop.wait() => return Ok(()),
             event = events.recv() => {
                 let Some(event) = event else { return Ok(()) };
-                let node = picture.nodes.get(hand.chosen).map(|node| node.id);
+                let node = hand.chosen.and_then(|at| picture.nodes.get(at)).map(|node| node.id);
                 match keys::meaning(&event) {
                     Some(Act::Leave) => return Ok(()),
                     Some(Act::Suspend) => {
@@ -150,10 +150,10 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                         signals::as_by_key(Signal::SIGTSTP);
                         screen = Screen::open()?;
                     }
-                    Some(Act::Up) => hand.chosen = hand.chosen.saturating_sub(1),
-                    Some(Act::Down) => hand.chosen = (hand.chosen + 1).min(picture.nodes.len().saturating_sub(1)),
+                    Some(Act::Up) => hand.chosen = Some(hand.chosen.map_or(0, |at| at.saturating_sub(1))),
+                    Some(Act::Down) => hand.chosen = Some(hand.chosen.map_or(0, |at| (at + 1).min(picture.nodes.len().saturating_sub(1)))),
                     Some(Act::Choose(number)) => {
-                        hand.chosen = picture.nodes.iter().position(|node| node.id.get() == number).unwrap_or(hand.chosen);
+                        hand.chosen = picture.nodes.iter().position(|node| node.id.get() == number).or(hand.chosen);
                     }
                     Some(Act::Do(deed)) => match (&home, node) {
                         (Some(home), Some(id)) => {
@@ -161,7 +161,7 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                             let home = home.clone();
                             tasks.spawn(async move { Some(keys::act(home, deed, id).await) });
                         }
-                        (Some(_), None) => (),
+                        (Some(_), None) => hand.message = "no node is chosen: ↑, ↓ or its number does".to_owned(),
                         (None, _) => hand.message = "only nodes of a local cluster can be acted on".to_owned(),
                     },
                     None => (),

@@ -26,8 +26,8 @@ pub struct Screen {
 /// What a person did, beside the picture.
 #[derive(Clone, Debug, Default)]
 pub struct Hand {
-    /// Which row of the nodes is chosen.
-    pub chosen: usize,
+    /// Which row of the nodes is chosen. None is at first: letters that were meant for a shell are to act on no node.
+    pub chosen: Option<usize>,
     /// Whether keys can act on the nodes.
     pub acts: bool,
     /// What was done last.
@@ -41,7 +41,7 @@ impl Screen {
         // Or the letters of what is pasted by mistake were keys, and killed nodes.
         io::stdout().execute(EnableBracketedPaste)?;
         // So would those of the next command, which somebody has typed ahead.
-        let _ = tcflush(io::stdin(), FlushArg::TCIFLUSH);
+        let _ = tcflush(io::stdout(), FlushArg::TCIFLUSH);
         Ok(screen)
     }
 
@@ -65,10 +65,10 @@ fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
     let parts =
         [Constraint::Length(2), rows(picture.nodes.len()), Constraint::Fill(2), groups, Constraint::Length(1), Constraint::Length(1)];
     let [title, nodes, topics, below, message, keys] = Layout::vertical(parts).areas(frame.area());
-    frame.render_widget(Paragraph::new(picture.title.as_str()).style(Modifier::BOLD), title);
+    frame.render_widget(Paragraph::new(shortened(&picture.title, usize::from(title.width))).style(Modifier::BOLD), title);
     let bad = |well: bool| if well { Style::new() } else { Style::new().fg(Color::Red) };
     let each = picture.nodes.iter().enumerate().map(|(at, node)| {
-        let chosen = hand.acts && at == hand.chosen;
+        let chosen = hand.acts && Some(at) == hand.chosen;
         let style = if chosen { bad(node.well).add_modifier(Modifier::REVERSED) } else { bad(node.well) };
         (node.cells(), style)
     });
@@ -100,7 +100,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], rows: Vec<(Vec<Str
     let rows = rows.into_iter().map(|(cells, style)| row(cells).style(style));
     let columns = widths.iter().map(|width| Constraint::Length(u16::try_from(*width).unwrap_or(u16::MAX)));
     frame.render_widget(Table::new(rows, columns).header(header).column_spacing(SPACING), area);
-    if let Some(last) = area.rows().next_back().filter(|_| 0 < more_count) {
+    if let Some(last) = area.rows().next_back().filter(|_| 0 < more_count && 0 < room) {
         frame.render_widget(Line::from(format!("… and {more_count} more")).style(Modifier::DIM), last);
     }
 }
