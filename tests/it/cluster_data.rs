@@ -218,7 +218,9 @@ fn settings_that_a_file_takes_back_are_named() {
     };
     with_file("client.id=x").good();
     with_file(&format!("bootstrap.servers={}", up.stdout)).good();
-    with_file("metadata.broker.list=127.0.0.1:1").bad(2, &["which -F does not choose"]);
+    for others in ["metadata.broker.list=127.0.0.1:1", "spring.kafka.bootstrap-servers=prod:9092\nclient.id=x"] {
+        with_file(others).bad(2, &["which -F does not choose"]);
+    }
     place.cluster("status -F none").bad(2, &["which -F does not choose"]);
     place.klog(&["cluster", "down", "-b", ""]).bad(2, &["which -b does not choose"]);
 }

@@ -113,15 +113,16 @@ fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
         write("server.properties", &format!("{listener}=org.apache.kafka.common.security.plain.{module}"))
     };
     place.klog(&["serve", "-c", &server("none")]).bad(2, &["line 3: ${dir:", ":none}: No such file"]);
+    place.klog(&["serve", "-c", &write("server.properties", "secret=${ENV:S}")]).bad(2, &["line 1: it has a variable"]);
     let node = Node::start_with(&["-c", &server("ann")]);
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=${env:PASSWORD}";
-    let client = write("client.properties", &format!("{login}\nbasic.auth.user.info=${{env:OF_ANOTHER}}"));
+    let client = write("client.properties", &format!("{login}\nclient.id=${{env:OF_ANOTHER}}"));
     let with = |password: Option<&str>, words: &[&str]| {
         let mut command = place.command(words);
         command.args(["-b", node.address(), "-F", &client]).env_remove("PASSWORD").envs(password.map(|password| ("PASSWORD", password)));
         Did::of(&command.output().unwrap())
     };
-    with(Some("s3cret"), &["topic", "list"]).good();
+    assert!(with(Some("s3cret"), &["topic", "list"]).good().stderr.contains("not used: client.id"));
     with(Some("other"), &["topic", "list"]).bad(1, &["invalid credentials"]);
     with(None, &["topic", "list"]).bad(2, &["line 4: ${env:PASSWORD}: the environment has no such variable"]);
     with(None, &["topic", "list", "-X", "sasl.password=s3cret"]).good();

@@ -51,6 +51,8 @@ pub struct ClientFile {
     pub properties: Vec<(String, String)>,
     /// Whether a variable in it stood for something from elsewhere.
     pub has_variables: bool,
+    /// Whether a line of it was passed over.
+    has_unused: bool,
 }
 
 /// The file that was typed, if any.
@@ -58,10 +60,10 @@ pub fn typed(matches: &ArgMatches) -> Option<&str> {
     matches.get_one::<String>("properties").map(String::as_str)
 }
 
-/// What that has for [`BROKERS`], if anything. One that cannot be read may name any, and gives an empty text.
+/// The brokers that that names, if any. One that has lines which klog cannot use may name any in words of its own, and gives an empty text.
 pub fn brokers(matches: &ArgMatches) -> Option<String> {
-    let Ok(entries) = properties::read(typed(matches)?) else { return Some(String::new()) };
-    entries.into_iter().map(renamed).rfind(|entry| entry.key == BROKERS).map(|entry| entry.value)
+    let Ok(file) = ClientFile::read(matches, Talk { quiet: true, ..Talk::default() }) else { return Some(String::new()) };
+    file.brokers.or_else(|| file.has_unused.then(String::new))
 }
 
 /// Whether setting `key` leaves nothing of `other`.
@@ -85,13 +87,14 @@ impl ClientFile {
         let counts = |entry: &Entry| !typed.iter().any(|key| replaces(key, &entry.key));
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let providers = Providers::take_from(&mut entries);
+        let mut unresolved = Vec::new();
         for entry in &mut entries {
             match providers.resolved(&entry.value) {
                 Ok(value) => file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value,
                 Err(why) if counts(entry) && is_binding(&entry.key) => {
                     return Err(Failure::usage(format!("{path}, line {}: {why}", entry.line)).into());
                 }
-                Err(_) => {}
+                Err(_) => unresolved.push(entry.line),
             }
         }
         // As in Java, what a login module says counts less than a property of its own, wherever that stands.
@@ -103,7 +106,8 @@ impl ClientFile {
         let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
         let (mut probe, mut passed_over) = (ClientConfig::default(), Vec::new());
         for entry in entries.iter().filter(|entry| counts(entry)) {
-            match value_of(entry, codec, &mut probe).with_context(|| format!("{path}, line {}", entry.line))? {
+            let value = if unresolved.contains(&entry.line) { Ok(None) } else { value_of(entry, codec, &mut probe) };
+            match value.with_context(|| format!("{path}, line {}", entry.line))? {
                 None => passed_over.push(if entry.is_named() { entry.key.clone() } else { format!("line {}", entry.line) }),
                 Some(value) if entry.key == BROKERS => file.brokers = Some(value),
                 Some(value) => file.properties.push((entry.key.clone(), value)),
@@ -114,7 +118,8 @@ impl ClientFile {
             let failure = Failure::usage(format!("{path} has no client properties that klog uses"));
             return Err(failure.hint("they are lines of KEY=VALUE; klog profile properties lists the keys").into());
         }
-        if !passed_over.is_empty() {
+        file.has_unused = !passed_over.is_empty();
+        if file.has_unused {
             talk.note(format!("{path}: not used: {}", passed_over.join(", ")));
         }
         Ok(file)

@@ -40,11 +40,18 @@ impl Providers {
                 rest = after;
                 continue;
             };
-            whole += &provided.map_err(|why| format!("${{{variable}}}: {why}"))?;
+            // Where its `}` was forgotten, it reaches into what follows, and that may be a password.
+            let shown = variable.split(['"', '\'', ' ']).next().unwrap_or_default();
+            whole += &provided.map_err(|why| format!("${{{shown}}}: {why}"))?;
             rest = behind;
         }
-        // A file with one secret mostly ends in a newline.
         Ok((whole + rest).trim_ascii().to_owned())
+    }
+
+    /// Whether `value` has what looks like a variable, and names no provider.
+    pub fn is_lacking_in(&self, value: &str) -> bool {
+        let mut names = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
+        names.any(|name| !self.0.contains_key(name))
     }
 
     /// Nothing where `variable` names no provider.
@@ -57,7 +64,7 @@ impl Providers {
             (Some("EnvVarConfigProvider"), _) => Err(format!("the environment has no paths: write ${{{name}:VARIABLE}}")),
             (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => Err(format!("it has no path: write ${{{name}:PATH:KEY}}")),
             (Some("FileConfigProvider"), _) => property(path, key),
-            (Some("DirectoryConfigProvider"), _) => text::read(Path::new(path).join(key)).map_err(|error| error.to_string()),
+            (Some("DirectoryConfigProvider"), _) => file_in(path, key),
             (_, _) => Err("its class is none of EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider".to_owned()),
         })
     }
@@ -66,6 +73,12 @@ impl Providers {
 fn variable_of(key: &str) -> Result<String, String> {
     // The error of the standard library shows a value that is not UTF-8.
     std::env::var(key).map_err(|_| "the environment has no such variable, or it is not UTF-8".to_owned())
+}
+
+fn file_in(folder: &str, name: &str) -> Result<String, String> {
+    let text = text::read(Path::new(folder).join(name)).map_err(|error| error.to_string())?;
+    // `echo` and editors end a file in a newline, which nobody means for a part of the secret.
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 fn property(path: &str, key: &str) -> Result<String, String> {
@@ -93,7 +106,8 @@ mod tests {
         for (value, expected) in [
             ("${e:PATH}", Ok(std::env::var("PATH").expect("is set").as_str())),
             ("x=\"${f:AT/secrets:a}\" ${f:AT/secrets:b}!", Ok("x=\"1\" ${e:PATH}!")),
-            ("${d:AT:one}", Ok("s3cret")),
+            ("<${d:AT:one}>", Ok("<s3cret>")),
+            ("a=\"${e:U\" password=\"s3cret\" b=\"${e:B}\"", Err("${e:U}: ")),
             ("$ ${ ${e} ${unnamed:a:b} ${${f:AT/secrets:a}} ${e:", Ok("$ ${ ${e} ${unnamed:a:b} ${1} ${e:")),
             ("${e:KLOG_NOT_SET}", Err("${e:KLOG_NOT_SET}: the environment has no such variable")),
             ("${e:a:b}", Err("write ${e:VARIABLE}")),

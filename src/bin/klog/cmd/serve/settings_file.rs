@@ -10,7 +10,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Vis
 
 use crate::exit::Failure;
 use crate::text::properties;
-use crate::text::providers::Providers;
+use crate::text::providers::{PROVIDERS, Providers};
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
@@ -24,6 +24,11 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
             // The next line has become a part of this one, and whatever refuses the value later would show it.
             if !entry.key.ends_with(JAAS) && entry.value.contains(JAAS) {
                 refused.push(format!("line {}: it has {JAAS} in its value: does it end in a backslash?", entry.line));
+                continue;
+            }
+            // As a password, the variable itself would let in whoever guesses it.
+            if providers.is_lacking_in(&entry.value) {
+                refused.push(format!("line {}: it has a variable, ${{NAME:…}}, and {PROVIDERS} does not have that NAME", entry.line));
                 continue;
             }
             let Ok(value) = providers.resolved(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
