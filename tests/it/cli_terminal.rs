@@ -229,9 +229,12 @@ fn what_is_said_stands_above_the_progress_line() {
 }
 
 /// In a shell that has the terminal for its own, with `$K` for klog.
-fn script(place: &Place, flags: &str, script: &str) -> Terminal {
+fn script(place: &Place, script: &str) -> Terminal {
     let mut command = Command::new("setsid");
-    command.args(["--ctty", "bash", flags, script]).env("K", env!("CARGO_BIN_EXE_klog")).env_remove("KLOG_BROKERS");
+    command
+        .args(["--ctty", "env", "--default-signal=INT", "bash", "-c", script])
+        .env("K", env!("CARGO_BIN_EXE_klog"))
+        .env_remove("KLOG_BROKERS");
     command.envs(place.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
     Terminal::start(command)
 }
@@ -242,7 +245,7 @@ fn a_script_ends_with_the_verb_that_a_key_has_broken_off() {
     std::fs::write(place.path("lines"), lines(1..=1000)).unwrap();
     let produce = format!("produce t -T --rate 10 -l {}", place.path("lines").display());
     for verb in [produce.as_str(), "cluster run -n 1 -- sh -c 'echo 1; exec cat'"] {
-        let mut running = script(&place, "-c", &format!("echo; $K {verb}; echo went on"));
+        let mut running = script(&place, &format!("echo; $K {verb}; echo went on"));
         running.shows("\n1\n");
         running.press("\x03");
         assert_eq!(running.ended(), None, "{verb}");
@@ -253,7 +256,7 @@ fn a_script_ends_with_the_verb_that_a_key_has_broken_off() {
 fn the_key_for_quitting_is_the_commands_alone() {
     let inner = r#"trap "echo heard \$((++n))" QUIT; echo waiting; while [ "$n" != 2 ]; do read -t 0.05; done; exit 7"#;
     let place = Place::new();
-    let mut running = script(&place, "-c", &format!("exec $K cluster run -n 1 -- bash -c '{inner}'"));
+    let mut running = script(&place, &format!("exec $K cluster run -n 1 -- bash -c '{inner}'"));
     running.shows("waiting");
     running.press("\x1c");
     running.shows("heard 1");
@@ -273,7 +276,7 @@ fn a_cluster_that_cannot_be_shown_any_more_is_still_taken_down() {
     pictures.nth(1).unwrap();
     drop(pty.master);
     pictures.nth(2).unwrap();
-    kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGHUP).unwrap();
+    kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGTERM).unwrap();
     assert!(up.wait().unwrap().success());
     assert_eq!(place.state_of(1), "stopped");
 }

@@ -59,7 +59,8 @@ pub fn take_key() -> bool {
 /// For a verb that has failed: ends by ^C where that was pressed. A shell, which has heard it too, takes any exit code to mean that the key was
 /// dealt with, and goes on with its script or loop.
 pub fn pass_key_on() {
-    if take_key() {
+    // The first process of a container cannot be ended so, and would abort.
+    if take_key() && std::process::id() != 1 {
         let _ = emulate_default_handler(SIGINT);
     }
 }

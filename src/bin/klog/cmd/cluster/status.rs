@@ -12,6 +12,7 @@ use crate::exit::cluster::way_to_controller;
 use crate::exit::{FAILED, Silent};
 use crate::output::{Talk, is_abandoned};
 use crate::report::{count_of, list_of, or_dash, size_of};
+use crate::signals::is_in_background;
 
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
@@ -41,6 +42,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub async fn draw(state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
     let status = Status::of(state).await;
     if io::stdout().is_terminal() && !talk.json {
+        if is_in_background() {
+            return Ok(());
+        }
         // Home, then clear: less flicker than the other way round.
         io::stdout().write_all(b"\x1b[H\x1b[2J")?;
     }
