@@ -66,16 +66,18 @@ impl Replica {
         seen.is_some() && seen == self.assignment.eligible.get(&id).copied()
     }
 
-    /// Proposes a follower that has everything which is committed, and everything from before this epoch.
+    /// Proposes a follower that has everything which is committed, and everything from before this epoch. Where the mark rests, that may be
+    /// far from all that was taken with acks=1, and a move would end at its joining and delete the rest: there it has to have caught up.
     pub(super) fn isr_grow(&mut self, now: Tick, id: BrokerId, out: &mut Vec<Effect>) {
         if self.proposal.is_some() || now < self.propose_from || self.assignment.isr.contains(&id) || !self.may_join(id) {
             return;
         }
-        let end = self.followers.get(&id).and_then(|follower| follower.end);
-        let epoch_start = self.epoch_start;
+        let Some(follower) = self.followers.get(&id) else { return };
+        let has_caught_up = self.required() <= self.in_sync() || follower.is_caught_up(now, self.log_end, self.rules.lag_ms_max);
+        let has_the_rest = has_caught_up && follower.end.is_some_and(|end| self.epoch_start <= end);
         #[cfg(test)]
-        let epoch_start = if self.joins_early { crate::types::Offset::ZERO } else { epoch_start };
-        if end.is_some_and(|end| self.high_watermark.get() <= end && epoch_start <= end) {
+        let has_the_rest = has_the_rest || self.joins_early;
+        if has_the_rest && follower.end.is_some_and(|end| self.high_watermark.get() <= end) {
             let mut isr = self.assignment.isr.clone();
             isr.insert(id);
             self.propose(isr, out);

@@ -292,7 +292,7 @@ pub struct Replica {
     /// Where the leader's log begins, as its follower last heard.
     leader_start: Offset,
     waiting: Waiting,
-    /// A mistake on purpose, for the simulator: who joins the ISR need not have reached this epoch's start.
+    /// A mistake on purpose, for the simulator: who joins the ISR need not have more than the mark, such as this epoch's start.
     #[cfg(test)]
     pub(crate) joins_early: bool,
     cut_off: bool,
