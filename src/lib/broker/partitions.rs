@@ -297,6 +297,7 @@ impl Partitions {
         seen.is_behind = outcome.is_err();
         let gone = self.change_table(&mut seen, wanted, &changed, &opened, &old);
         let (table, tick) = (self.table(), wanted.clock.tick());
+        let mut has_emptied = false;
         for Changed { topic, indexes, config } in &changed {
             let Some(entry) = table.by_id.get(&topic.id) else { continue };
             for (i, partition) in entry.partitions.iter().enumerate().filter_map(|(i, partition)| Some((i, partition.as_ref()?))) {
@@ -305,13 +306,23 @@ impl Partitions {
                     partition.configure(tick, config);
                 }
                 if indexes.binary_search(&i).is_ok()
-                    && let Some(wanted) = topic.partitions.get(i)
+                    && let Some(now) = topic.partitions.get(i)
                 {
-                    partition.assigned(tick, assignment_of(wanted, &seen.active));
+                    let assignment = assignment_of(now, &seen.active);
+                    if !self.is_coming(now) {
+                        partition.assigned(tick, assignment);
+                    } else if partition.assigned_as_newcomer(tick, wanted.clock.wall(), assignment) {
+                        self.notices.add(&Notice::Outdated { folder: self.folder.partition(partition.tp()) });
+                        has_emptied = true;
+                    }
                     self.replication.leaders.follow(partition);
                 }
             }
             self.moved(topic.name.as_str()).into_iter().for_each(Notify::notify_one);
+        }
+        if has_emptied {
+            // The next start would take what is noted for the sign of a loss. What cannot be written now is tried again.
+            let _ = self.checkpoint();
         }
         if !self.gone().is_empty() {
             self.moved(OFFSETS_TOPIC).into_iter().for_each(Notify::notify_one);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::log::{AppendError, Log, LogError};
-use crate::replica::{CopyAsk, Event, LeaderSaid, Todo};
+use crate::replica::{Assignment, CopyAsk, Event, LeaderSaid, Todo};
 use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
 
 use super::super::notices::Work;
@@ -83,6 +83,25 @@ impl Partition {
         let state = self.lock();
         let log = state.log.as_ref()?;
         Some((state.replica.copy_ask(log.latest_epoch())?, log.start()))
+    }
+
+    /// [`Partition::assigned`] for a replica that is being moved here, and is to copy from a leader. Where this node may have missed that it was
+    /// no replica in between, nobody has kept tombstones and markers for it: a compacted log is emptied then. Gives whether it was.
+    pub fn assigned_as_newcomer(&self, tick: Tick, now: WallMs, assignment: Assignment) -> bool {
+        let mut guard = self.lock();
+        let state = &mut *guard;
+        let before = state.replica.assignment();
+        // No leader can be counting on this log: nothing was asked in its epoch yet. Without a leader the log was kept as perhaps the last.
+        let may_have_missed = before.leader_epoch < assignment.leader_epoch
+            && (before.leader.is_none() || before.partition_epoch.saturating_add(1) < assignment.partition_epoch);
+        state.assigned(tick, assignment);
+        let is_outdated = |log: &&mut Log| may_have_missed && log.config().topic.compact && log.start() < log.end();
+        let Some(log) = state.log.as_mut().filter(is_outdated) else { return false };
+        if let Err(LogError::Io { source, .. }) = log.truncate_fully_and_start_at(Offset::ZERO, now) {
+            self.faults.failed(&self.tp, Work::Copy, &source);
+        }
+        state.log_cut(tick);
+        true
     }
 
     /// Takes in what the leader answered to `asked`. Blocks for a moment where a log has to be cut.

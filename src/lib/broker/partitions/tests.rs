@@ -310,6 +310,42 @@ fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
     }
 }
 
+/// The node has run on, cut off, and hears of the last state alone.
+#[test]
+fn a_compacted_log_that_may_have_been_taken_away_unseen_is_copied_anew() {
+    // Each state: whether it has a leader, its leader epoch and partition epoch, and where the log ends then.
+    let cases = [
+        ("compact", &[(true, 2, 2, 0)][..]),
+        ("compact", &[(true, 1, 1, 5), (true, 1, 9, 5), (true, 2, 10, 5)]),
+        ("compact", &[(false, 2, 2, 5), (true, 3, 3, 0)]),
+        ("delete", &[(true, 2, 2, 5)]),
+    ];
+    for (policy, states) in cases {
+        let (folder, mut image, partitions) = filled();
+        partitions.checkpoint().expect("notes");
+        let other = BrokerId::new(2).expect("not negative");
+        let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
+        for (is_led, leader_epoch, partition_epoch, end) in states.iter().copied() {
+            let coming = controller::Partition {
+                replicas: vec![other, me()],
+                isr: vec![other],
+                adding: vec![me()],
+                leader: is_led.then_some(other),
+                leader_epoch: crate::types::LeaderEpoch::new(leader_epoch).expect("not negative"),
+                partition_epoch,
+                ..controller::Partition::default()
+            };
+            image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: coming });
+            let layers = Layers { node: &node, cluster: &none, fixed: &none };
+            partitions.follow(&Wanted { image: &image, layers, clock: &SystemClock::default() }).expect("follows");
+            assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {states:?}");
+        }
+        drop(partitions);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(with_wanted(&image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens").short, []);
+    }
+}
+
 /// What a start has read where the first life of the topic is over.
 fn first_life_removed(is_missed: bool) -> Deletions {
     let mut removed = Deletions::default();
