@@ -389,3 +389,18 @@ fn a_topic_packs_records_as_its_setting_says() {
         assert_eq!(BatchView::first(&stored).unwrap().header().attributes.compression(), Ok(codec));
     }
 }
+
+#[test]
+fn what_is_made_like_a_partition_that_moves_has_the_replicas_that_it_will_have() {
+    let place = Place::with_nodes(3);
+    place.words("topic create t --assign 1").good();
+    place.cluster("stop 3").good();
+    place.words("topic replicas t --assign 3 -y --no-wait").good();
+    place.words("topic grow t 2").good();
+    place.words("topic copy t u").good();
+    for (topic, counts) in [("t", [2, 1]), ("u", [1, 1])] {
+        let described = place.words(&format!("topic describe {topic} --no-headers")).good().stdout;
+        let replicas = described.lines().take(2).map(|line| line.split('\t').nth(4).unwrap().split(',').count());
+        assert_eq!(replicas.collect::<Vec<_>>(), counts, "{described}");
+    }
+}

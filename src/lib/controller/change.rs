@@ -322,7 +322,14 @@ impl<'a> Next<'a> {
         }
     }
 
+    /// Of those that are there the one that is likely to have most: not one that a move has just begun to fill.
+    fn best_of_all(&self, electorate: &Electorate<'_>) -> Option<BrokerId> {
+        let active = self.by_last_in_sync().filter(|id| electorate.active.contains(id));
+        active.min_by_key(|id| self.to.emptied.iter().position(|other| other == id))
+    }
+
     fn settle_leader(&mut self, electorate: &Electorate<'_>, rules: ElectionRules) {
+        let anybody = (self.unclean || rules.unclean).then(|| self.best_of_all(electorate)).flatten();
         let to = &mut self.to;
         let is_in_sync = |id: &BrokerId| to.isr.contains(id) && electorate.active.contains(id);
         let first = |fits: &dyn Fn(&BrokerId) -> bool| to.replicas.iter().copied().find(|id| fits(id));
@@ -342,9 +349,7 @@ impl<'a> Next<'a> {
         }
         let is_known = |id: &BrokerId| to.last_known_elr.contains(id) && electorate.active.contains(id);
         let last_known = first(&is_known).filter(|_| to.isr.is_empty() && to.elr.is_empty());
-        let active = to.replicas.iter().copied().filter(|id| electorate.active.contains(id));
-        let anybody = || active.min_by_key(|id| to.emptied.iter().position(|other| other == id)).filter(|_| self.unclean || rules.unclean);
-        to.leader = last_known.or_else(anybody);
+        to.leader = last_known.or(anybody);
         if let Some(leader) = to.leader {
             to.isr = vec![leader];
             to.elr.clear();

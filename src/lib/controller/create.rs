@@ -282,7 +282,7 @@ fn partitions_one(
     if limits::PARTITIONS_PER_REQUEST_MAX < asked {
         return Err(Refusal::TooManyPartitions { asked });
     }
-    let replicas_count = topic.partitions.first().map_or(1, |partition| partition.replicas.len());
+    let replicas_count = topic.partitions.first().map_or(1, |partition| partition.replicas.len() - partition.removing.len());
     let placed = match &more.assignments {
         Some(rows) if rows.len() != new_count => {
             let why =

@@ -64,10 +64,12 @@ fn moved(now: &Partition, target: Vec<BrokerId>, replication_may_change: bool) -
     if !replication_may_change && before.len() != target.len() {
         return Err(Refusal::ReplicationChanges { now: before.len(), asked: target.len() });
     }
-    let adding = target.iter().copied().filter(|id| !before.contains(id)).collect();
-    let removing: Vec<BrokerId> = before.into_iter().filter(|id| !target.contains(id)).collect();
+    // One that came for an earlier target may count by now, as the only copy even. It goes with the others, or when the move is taken back.
+    let counts = |id: &BrokerId| before.contains(id) || [&now.isr, &now.elr, &now.last_known_elr].iter().any(|ids| ids.contains(id));
+    let removing: Vec<BrokerId> = now.replicas.iter().copied().filter(|id| !target.contains(id) && counts(id)).collect();
     let mut replicas = target;
     replicas.extend(&removing);
+    let adding = replicas.iter().copied().filter(|id| !before.contains(id)).collect();
     Ok(Next::of(now).with_replicas(replicas, adding, removing))
 }
 

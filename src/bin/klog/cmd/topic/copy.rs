@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position, TopicInfo,
-    Topics,
+    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, Partitioner,
+    Position, TopicInfo, Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
@@ -95,7 +95,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let mut new = session.wait(like(&session.client, &source))?;
             new.name = to.to_string();
             new.partitions = Some(count);
-            new.replicas = replicas.or(new.replicas);
+            new.replicas = replicas.or_else(|| session.wait(replicas_count(&session.client, &source)));
             for given in texts(matches, "config") {
                 let (name, value) = setting(given)?;
                 new.configs.insert(name.to_owned(), value.to_owned());
@@ -241,12 +241,23 @@ fn done(
     if cut.is_none() { Ok(()) } else { Err(Silent(FAILED).into()) }
 }
 
-/// A topic with the partitions, replicas and own settings of another one.
+/// How many replicas a topic has, or will have: while it moves, brokers name the old and the new ones together.
+async fn replicas_count(client: &Client, topic: &TopicInfo) -> Option<i16> {
+    // Only these can be moving, and not everybody may ask.
+    let short = topic.partitions.iter().filter(|partition| partition.in_sync.len() < partition.replicas.len());
+    let short: Vec<_> = short.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index }).collect();
+    let moving = if short.is_empty() { Vec::new() } else { client.admin().list_reassignments(Some(&short)).await.unwrap_or_default() };
+    let count = |partition: &PartitionInfo| {
+        moving.iter().find(|moving| moving.tp.partition == partition.index).map_or(partition.replicas.len(), |moving| moving.target().len())
+    };
+    topic.partitions.iter().map(count).max().and_then(|count| i16::try_from(count).ok())
+}
+
+/// A topic with the partitions and own settings of another one.
 pub async fn like(client: &Client, topic: &TopicInfo) -> Result<NewTopic, ClientError> {
     Ok(NewTopic {
         name: topic.name.to_string(),
         partitions: i32::try_from(topic.partitions.len()).ok(),
-        replicas: topic.partitions.iter().map(|partition| partition.replicas.len()).max().and_then(|count| i16::try_from(count).ok()),
         configs: own_settings(client, &topic.name).await?,
         ..NewTopic::default()
     })

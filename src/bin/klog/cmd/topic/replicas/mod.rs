@@ -301,9 +301,10 @@ fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop:
 }
 
 fn not_done(moving: &Reassignment, wait: Duration) -> Failure {
-    let text = match moving.adding.is_empty() {
+    let awaited: Vec<&BrokerId> = moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
+    let text = match awaited.is_empty() {
         true => format!("{}: still moving after {} s", moving.tp, wait.as_secs()),
-        false => format!("{}: broker {} is not in sync after {} s", moving.tp, list_of(&moving.adding), wait.as_secs()),
+        false => format!("{}: broker {} is not in sync after {} s", moving.tp, list_of(awaited), wait.as_secs()),
     };
     Failure::failed("not_done", text).hint(format!("{GOES_ON}, --timeout waits longer"))
 }
