@@ -482,9 +482,14 @@ fn consumer_bytes(topics: &str, partitions: &str) -> Bytes {
     let mut parts = partitions.split('/');
     let name = parts.next().unwrap_or_default();
     let owned = parts.map(|index| partition(&format!("{name}:{index}"))).collect();
-    match topics.strip_prefix('@') {
-        None => encode_assignment(&owned),
-        Some(topics) => Subscription { topics: topics.split('+').map(str::to_owned).collect(), owned, ..Subscription::default() }.encode(),
+    // With `!` before the `=` the assignor has words of its own.
+    let (topics, user_data) = topics.strip_suffix('!').map_or((topics, None), |topics| (topics, Some(Bytes::from_static(b"own"))));
+    match (topics.strip_prefix('@'), user_data) {
+        (None, None) => encode_assignment(&owned),
+        (None, Some(_)) => [encode_assignment(&owned).strip_suffix(&[0xff; 4]).unwrap_or_default(), b"\0\0\0\x03own"].concat().into(),
+        (Some(topics), user_data) => {
+            Subscription { topics: topics.split('+').map(str::to_owned).collect(), owned, user_data, ..Subscription::default() }.encode()
+        }
     }
 }
 

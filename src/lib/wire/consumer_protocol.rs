@@ -80,6 +80,13 @@ pub fn decode_assignment(bytes: Bytes) -> Result<BTreeSet<TopicPartition>, Decod
     get_partitions(&mut input)
 }
 
+/// Whether an assignment has data of the assignor behind its partitions.
+pub fn has_user_data(assignment: Bytes) -> bool {
+    let mut input = Reader::new(assignment);
+    let read = i16::get(OLD, &mut input).and_then(|_| get_partitions(&mut input)).and_then(|_| Bytes::get_nullable(OLD, &mut input));
+    read.is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
+}
+
 /// Writes partitions as both messages have them: by topic.
 pub fn put_partitions(partitions: &BTreeSet<TopicPartition>, out: &mut Writer) {
     let mut topics: Vec<(&TopicName, Vec<i32>)> = Vec::new();

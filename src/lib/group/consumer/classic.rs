@@ -20,7 +20,10 @@ use super::member::{Consumer, Holds, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{Consumers, Kept, gone, session_timeout_ms};
 use crate::types::{PartitionIndex, TopicPartition};
-use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
+use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment, has_user_data};
+
+/// The assignors whose members need nothing but their partitions, whatever else they say.
+const PLAIN_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
 
 /// Which ways groups may go while members are in them (`group.consumer.migration.policy`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +122,11 @@ impl Group {
     fn as_consumer(&self, member: &Member, by_own_word: bool, cluster: &ClusterView) -> Option<(Consumer, BTreeSet<Slot>)> {
         let protocol = self.protocol.as_ref().or_else(|| member.protocols().first().map(|protocol| &protocol.name))?;
         let subscription = Subscription::decode(member.metadata(protocol)).ok()?;
+        // Kafka Streams ends where its tasks do not come with its partitions. Kafka refuses all data, and so librdkafka's sticky groups, too.
+        let has_words = subscription.user_data.as_ref().is_some_and(|data| !data.is_empty()) || has_user_data(member.assignment.clone());
+        if has_words && !PLAIN_ASSIGNORS.contains(&&**protocol) {
+            return None;
+        }
         let assigned = if by_own_word { subscription.owned.clone() } else { decode_assignment(member.assignment.clone()).ok()? };
         let classic = ClassicRecord { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols().to_vec() };
         let says = ConsumerRecord {
