@@ -154,6 +154,7 @@ fn what_one_node_alone_had_is_given_up_only_where_somebody_says_so() {
         let answer = trio.raw(2).call(2, &request);
         ErrorCode::from(answer.replica_election_results[0].partition_result[0].error_code)
     };
+    assert_eq!(elect(9), ErrorCode::InvalidRequest, "an error of the whole stands at each partition: version 0 has no other place");
     assert_eq!(elect(0), ErrorCode::PreferredLeaderNotAvailable);
     trio.comes_to(2, "asked", "nobody leads", |partition| partition.leader_id == -1);
     assert_eq!(elect(1), ErrorCode::None);

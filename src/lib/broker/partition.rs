@@ -522,11 +522,7 @@ impl Partition {
 
     /// The controller decided anew.
     pub fn assigned(&self, tick: Tick, assignment: Assignment) {
-        let mut state = self.lock();
-        if *state.replica.assignment() != assignment {
-            state.step(tick, Event::Assigned(assignment));
-            state.wake();
-        }
+        self.lock().assigned(tick, assignment);
     }
 
     /// The topic's settings changed.
@@ -577,6 +573,13 @@ pub enum DeleteRecordsError {
 }
 
 impl State {
+    fn assigned(&mut self, tick: Tick, assignment: Assignment) {
+        if *self.replica.assignment() != assignment {
+            self.step(tick, Event::Assigned(assignment));
+            self.wake();
+        }
+    }
+
     /// Lets the core take an event, and does what it asks for.
     fn step(&mut self, tick: Tick, event: Event) {
         let mut effects = std::mem::take(&mut self.effects);

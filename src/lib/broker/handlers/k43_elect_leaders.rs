@@ -17,21 +17,28 @@ const UNCLEAN: i8 = 1;
 
 /// Has other replicas lead; version 0 knows the preferred ones only.
 pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let failed = |code: ErrorCode| ElectLeadersResponse { error_code: code.code(), ..ElectLeadersResponse::default() };
+    // Version 0 has no place for an error of the whole.
+    let failed = |topics, code: ErrorCode| ElectLeadersResponse {
+        error_code: code.code(),
+        replica_election_results: refused(topics, code),
+        ..ElectLeadersResponse::default()
+    };
     let named_count: usize = request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
     let within_limit = if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
     if let Err(code) = cx.may(AclOperation::Alter, On::Cluster).and(within_limit) {
-        // Version 0 has no place for an error of the whole, and none has one for words: the first partition gets them.
-        let mut results = refused(request.topic_partitions.unwrap_or_default(), code);
-        if let Some(first) = results.iter_mut().flat_map(|row| &mut row.partition_result).next().filter(|_| within_limit == Err(code)) {
+        let mut response = failed(request.topic_partitions.unwrap_or_default(), code);
+        // No version has a place for words about the whole: the first partition gets them.
+        let first = response.replica_election_results.iter_mut().flat_map(|row| &mut row.partition_result).next();
+        if let Some(first) = first.filter(|_| within_limit == Err(code)) {
             first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
         }
-        return ElectLeadersResponse { replica_election_results: results, ..failed(code) };
+        return response;
     }
+    let asked = request.topic_partitions.clone().unwrap_or_default();
     let election = match request.election_type {
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
-        _ => return failed(ErrorCode::InvalidRequest),
+        _ => return failed(asked, ErrorCode::InvalidRequest),
     };
     let mut results = Vec::new();
     let named = request.topic_partitions.map(|topics| {
@@ -44,7 +51,7 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
     let elected = match cx.node.control(Command::ElectLeaders { election, partitions: named }).await {
         Ok(Reply::Elected(elected)) => elected,
         Ok(other) => unreachable!("ElectLeaders is answered by Elected, not {other:?}"),
-        Err(error) => return failed(to_wire::control(&error)),
+        Err(error) => return failed(asked, to_wire::control(&error)),
     };
     for ((topic, partition_id), elected) in elected {
         let (error_code, error_message) = match elected {

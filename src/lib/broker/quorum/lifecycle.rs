@@ -105,8 +105,10 @@ pub async fn join(node: &Arc<Node>, reachable: Reachable) -> Result<(), StartErr
                 }
                 return Ok(());
             }
-            Ok(BeatAnswer::Known { .. } | BeatAnswer::Stale) | Err(_) => tokio::time::sleep(AGAIN).await,
+            Ok(BeatAnswer::Stale) => node.partitions.notices().add(&Notice::Unregistered),
+            Ok(BeatAnswer::Known { .. }) | Err(_) => {}
         }
+        tokio::time::sleep(AGAIN).await;
     }
 }
 
