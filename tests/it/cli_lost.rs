@@ -9,6 +9,7 @@ use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k09_offset_fetch::{OffsetFetchRequest, OffsetFetchResponse, ResponseGroup as FetchedGroup};
+use klog::wire::api::k19_create_topics::{self as k19, CreateTopicsRequest};
 use klog::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic};
 use klog::wire::api::k23_offset_for_leader_epoch as k23;
 use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult};
@@ -500,4 +501,22 @@ fn nor_is_a_change_of_a_group_a_broker_or_a_transaction() {
         drop(input);
         crate::cli_txn::ended(writer);
     }
+}
+
+#[test]
+fn a_target_that_another_has_made_just_before_gets_the_partitions_and_settings() {
+    let (from, to) = (Node::start(), Watched::start());
+    ok(&from, &["topic", "create", "t", "-p", "2", "-c", "segment.ms=7000"], b"");
+    ok(&from, &["produce", "t", "-p", "1"], b"a\n");
+    let address = to.node.address().to_owned();
+    to.answers_some(move |asked: CreateTopicsRequest| {
+        if !asked.validate_only {
+            let topic = k19::RequestTopic { name: "t".to_owned(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+            Raw::connect(&address).unwrap().call(5, &CreateTopicsRequest { topics: vec![topic], ..asked });
+        }
+        None
+    });
+    ok(&from, &["mirror", from.address(), &to.address], b"");
+    check(&to.node, &["consume", "t", "-p", "1", "-e"], "a\n");
+    check(&to.node, &["topic", "config", "get", "t", "segment.ms", "--no-headers"], "segment.ms\t7000\ttopic\n");
 }

@@ -104,17 +104,22 @@ impl Mirror {
     /// The topic in the target has the partitions and the settings of the source's.
     async fn make(&self, topic: &TopicInfo, new: &NewTopic, there: Option<&TopicInfo>) -> anyhow::Result<()> {
         let client = &self.to.client;
-        let Some(there) = there else {
-            self.had_records.borrow_mut().insert(topic.name.clone(), false);
-            match self.create(new, false).await {
-                // By a try whose answer got lost, most likely. Whoever made it, nothing is noted of it.
-                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
-                made => made?,
-            }
-            client.topic_made(&topic.name, topic.partitions.len()).await?;
-            return Ok(());
+        let has = match there {
+            Some(there) => there.partitions.len(),
+            None => match self.create(new, false).await {
+                // By a try whose answer got lost, or by a writer who came just now. Whoever made it, nothing is noted of it.
+                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                    self.had_records.borrow_mut().remove(&topic.name);
+                    client.topic_made(&topic.name, 1).await?.partitions.len()
+                }
+                made => {
+                    made?;
+                    self.had_records.borrow_mut().insert(topic.name.clone(), false);
+                    return Ok(client.topic_made(&topic.name, topic.partitions.len()).await.map(drop)?);
+                }
+            },
         };
-        if there.partitions.len() < topic.partitions.len() {
+        if has < topic.partitions.len() {
             client.admin().create_partitions(&topic.name, i32::try_from(topic.partitions.len())?, &[], false).await?;
             client.topic_made(&topic.name, topic.partitions.len()).await?;
         }
