@@ -226,6 +226,13 @@ fn settings_that_a_file_takes_back_are_named() {
 }
 
 #[test]
+fn a_node_may_have_a_free_port_where_the_cluster_names_one() {
+    let (place, taken) = (Place::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    fs::write(place.path("a.yaml"), format!("port: {}\nnodes: [{{id: 1, port: auto}}]\n", taken.local_addr().unwrap().port())).unwrap();
+    place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
+}
+
+#[test]
 fn an_address_that_another_has_taken_over_names_no_cluster() {
     let (place, port) = (Place::new(), crate::trio::Port::free());
     let at = port.address();

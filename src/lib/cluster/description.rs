@@ -54,9 +54,9 @@ pub struct DescribedNode {
     /// Its number.
     #[serde(deserialize_with = "node_id")]
     pub id: BrokerId,
-    /// Its port, if it is to be this one.
-    #[serde(default, deserialize_with = "port")]
-    pub port: Option<u16>,
+    /// Its port, where that is not to follow from the cluster's.
+    #[serde(default)]
+    pub port: Option<PortChoice>,
     /// Broker keys of this node alone.
     #[serde(default, deserialize_with = "broker_keys")]
     pub settings: BTreeMap<String, String>,
@@ -129,20 +129,13 @@ pub fn numbered(count: usize) -> Vec<DescribedNode> {
 
 impl<'de> Deserialize<'de> for PortChoice {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PortChoice, D::Error> {
-        Parsed(PortChoice::parse).deserialize(deserializer)
+        parsed(PortChoice::parse).deserialize(deserializer)
     }
 }
 
 fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BrokerId, D::Error> {
     let id = |text: &str| text.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{text}' is no node id: it is 0 or more"));
-    Parsed(id).deserialize(deserializer)
-}
-
-fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u16>, D::Error> {
-    match PortChoice::deserialize(deserializer)? {
-        PortChoice::From(port) => Ok(Some(port)),
-        PortChoice::Auto => Ok(None),
-    }
+    parsed(id).deserialize(deserializer)
 }
 
 fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<DescribedNode>>, D::Error> {
@@ -212,7 +205,7 @@ impl<'de> Visitor<'de> for KeysVisitor {
                 };
                 checked.map(|()| text.to_owned()).map_err(|error| error.to_string())
             };
-            let value = map.next_value_seed(Parsed(checked))?;
+            let value = map.next_value_seed(Parsed { is_text: config::is_text(&name), parse: checked })?;
             settings.insert(name, value);
         }
         Ok(settings)
@@ -285,11 +278,19 @@ fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(d
         let fits = text.parse().ok().filter(|count| T::from(1) <= *count);
         fits.map(Some).ok_or_else(|| format!("'{text}' is no count: there is at least 1"))
     };
-    Parsed(count).deserialize(deserializer)
+    parsed(count).deserialize(deserializer)
 }
 
 /// One value of YAML, whose text is read by a function: what that refuses has the value's line, as any mistake inside of a visitor.
-struct Parsed<F>(F);
+struct Parsed<F> {
+    /// Whether it is a text that may look like a number.
+    is_text: bool,
+    parse: F,
+}
+
+fn parsed<F>(parse: F) -> Parsed<F> {
+    Parsed { is_text: false, parse }
+}
 
 impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Parsed<F> {
     type Value = T;
@@ -319,11 +320,11 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Parsed<F> {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<T, E> {
-        self.visit_str(&value.to_string())
+        if self.is_text { Err(E::custom(config::yaml::NEEDS_QUOTES)) } else { self.visit_str(&value.to_string()) }
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<T, E> {
-        (self.0)(value).map_err(E::custom)
+        (self.parse)(value).map_err(E::custom)
     }
 }
 
@@ -334,7 +335,7 @@ impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Name
     type Value = T;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
-        deserializer.deserialize_str(Parsed(self.0))
+        deserializer.deserialize_str(parsed(self.0))
     }
 }
 
@@ -351,13 +352,14 @@ mod tests {
         let read = Description::parse(text).unwrap();
         assert_eq!(read.name.as_deref(), Some("shop"));
         let nodes = read.nodes.unwrap();
-        assert_eq!(nodes.iter().map(|node| (node.id.get(), node.port)).collect::<Vec<_>>(), [(1, Some(9099)), (3, None)]);
+        assert_eq!(nodes.iter().map(|node| (node.id.get(), node.port)).collect::<Vec<_>>(), [(1, Some(PortChoice::From(9099))), (3, None)]);
         assert_eq!(nodes[0].settings["broker.rack"], "a");
         assert_eq!(read.port, Some(PortChoice::Auto));
         assert_eq!(read.settings["auto.create.topics.enable"], "false");
         assert_eq!(read.topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>(), ["orders", "plain"]);
         assert_eq!(read.topics[0].partitions, Some(6));
         assert_eq!(Description::parse("# nothing yet\n").unwrap(), Description::default());
+        assert!(Description::parse("settings: {broker.rack: 1.10}").unwrap_err().contains("put it in quotes"));
         assert_eq!(Description::parse("nodes: 3").unwrap().nodes.unwrap(), numbered(3));
     }
 

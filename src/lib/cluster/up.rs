@@ -228,7 +228,7 @@ impl Plan {
             let own = described.iter().find(|described| described.id == node.id()).and_then(|described| described.port);
             let refused = |reason| ClusterError::Description { path: PathBuf::from("--port"), reason };
             let asked = match (own, choice) {
-                (Some(own), _) => Some(own),
+                (Some(own), _) => own.of(0).map_err(refused)?,
                 // The others of a cluster that runs may have come later, to ports that were free.
                 (None, Some(choice)) if !runs || at == 0 => choice.of(at).map_err(refused)?,
                 (None, _) => continue,

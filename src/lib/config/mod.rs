@@ -133,6 +133,12 @@ pub fn start_key(name: &str) -> Option<&'static Key> {
     key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| if plain.ends_with(JAAS) { JAAS } else { plain }))
 }
 
+/// Whether a setting of a node or a topic is known to take a text, and no number or truth.
+pub fn is_text(name: &str) -> bool {
+    let known = start_key(name).or_else(|| key(Scope::Topic, name));
+    known.is_some_and(|key| matches!(key.kind, Kind::Text | Kind::List | Kind::Class | Kind::Password))
+}
+
 /// Checks a setting of a node's start.
 pub fn check_start(name: &str, text: &str) -> Result<(), ConfigError> {
     start_key(name).ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?.check(text).map(drop)

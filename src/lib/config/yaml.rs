@@ -1,5 +1,8 @@
 //! What is wrong with a file of settings, in words that may be shown. Owns which of them may be a password; must never know a setting.
 
+/// Why a text is refused that looks like a fraction or a huge number: of a password `2024.10` the reader would give `2024.1`.
+pub const NEEDS_QUOTES: &str = "YAML takes this text for a number, and would change it: put it in quotes";
+
 /// The error of reading `file` with its place there, and without text that stood in the wrong place: `sasl.password=…`
 /// for `sasl.password: …` is one text, or one key.
 pub fn problem(file: &str, error: &serde_yaml::Error) -> String {

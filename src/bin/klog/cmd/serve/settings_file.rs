@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{JAAS, start_key, text, yaml};
+use klog::config::{JAAS, is_text, start_key, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 use crate::exit::Failure;
@@ -122,7 +122,15 @@ impl<'de> Visitor<'de> for Setting<'_> {
         self.give(&value.to_string())
     }
 
+    fn visit_u128<E: Error>(self, _: u128) -> Result<(), E> {
+        // The reader's own error would show it, and it may be the secret.
+        Err(E::custom(yaml::NEEDS_QUOTES))
+    }
+
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
+        if is_text(self.name) || ["secret", "data"].contains(&self.name) {
+            return Err(E::custom(yaml::NEEDS_QUOTES));
+        }
         self.give(&value.to_string())
     }
 
@@ -176,6 +184,8 @@ mod tests {
             ("a: 1\nb:\n", "b has no value"),
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of settings"),
+            ("log.segment.bytes: 1e9\nssl.key.password: 2024.10\n", "put it in quotes at line 2"),
+            ("secret: 12345678901234567890123456789012\n", "put it in quotes"),
             ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
             ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
             ("{a.password s3cret}\n", "a.password…: write a colon"),
