@@ -112,8 +112,10 @@ fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
         let listener = "listeners=SASL_PLAINTEXT://:0\nsasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_plaintext.plain.sasl.jaas.config";
         write("server.properties", &format!("{listener}=org.apache.kafka.common.security.plain.{module}"))
     };
-    place.klog(&["serve", "-c", &server("none")]).bad(2, &["line 3: ${dir:", ":none}: No such file"]);
-    place.klog(&["serve", "-c", &write("server.properties", "secret=${ENV:S}")]).bad(2, &["line 1: it has a variable"]);
+    // Whatever the file is taken for, no node starts there.
+    let refused = |file: &str, words: &[&str]| place.klog(&["serve", "--listen", "127.0.0.1:0", "--data", file, "-c", file]).bad(2, words);
+    refused(&server("none"), &["line 3: ${dir:", ":none}: No such file"]);
+    refused(&write("server.properties", "secret=${ENV:S}"), &["line 1: it has a variable"]);
     let node = Node::start_with(&["-c", &server("ann")]);
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=${env:PASSWORD}";
     let client = write("client.properties", &format!("{login}\nclient.id=${{env:OF_ANOTHER}}"));
