@@ -319,6 +319,15 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Parsed<F> {
         self.visit_str(&value.to_string())
     }
 
+    fn visit_u128<E: Error>(self, _: u128) -> Result<T, E> {
+        // The reader's own error would show it, and it may be a password.
+        Err(E::custom(config::yaml::NEEDS_QUOTES))
+    }
+
+    fn visit_i128<E: Error>(self, _: i128) -> Result<T, E> {
+        Err(E::custom(config::yaml::NEEDS_QUOTES))
+    }
+
     fn visit_f64<E: Error>(self, value: f64) -> Result<T, E> {
         if self.is_text { Err(E::custom(config::yaml::NEEDS_QUOTES)) } else { self.visit_str(&value.to_string()) }
     }
@@ -359,7 +368,9 @@ mod tests {
         assert_eq!(read.topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>(), ["orders", "plain"]);
         assert_eq!(read.topics[0].partitions, Some(6));
         assert_eq!(Description::parse("# nothing yet\n").unwrap(), Description::default());
-        assert!(Description::parse("settings: {broker.rack: 1.10}").unwrap_err().contains("put it in quotes"));
+        for text in ["1.10", "12345678901234567890123456789012", "-12345678901234567890123456789012"] {
+            assert!(Description::parse(&format!("settings: {{broker.rack: {text}}}")).unwrap_err().contains("put it in quotes"));
+        }
         assert_eq!(Description::parse("nodes: 3").unwrap().nodes.unwrap(), numbered(3));
     }
 

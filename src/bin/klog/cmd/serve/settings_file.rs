@@ -127,6 +127,10 @@ impl<'de> Visitor<'de> for Setting<'_> {
         Err(E::custom(yaml::NEEDS_QUOTES))
     }
 
+    fn visit_i128<E: Error>(self, _: i128) -> Result<(), E> {
+        Err(E::custom(yaml::NEEDS_QUOTES))
+    }
+
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
         if is_text(self.name) || ["secret", "data"].contains(&self.name) {
             return Err(E::custom(yaml::NEEDS_QUOTES));
@@ -185,6 +189,7 @@ mod tests {
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of settings"),
             ("log.segment.bytes: 1e9\nssl.key.password: 2024.10\n", "put it in quotes at line 2"),
+            ("secret: -12345678901234567890123456789012\n", "put it in quotes"),
             ("secret: 12345678901234567890123456789012\n", "put it in quotes"),
             ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
             ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
