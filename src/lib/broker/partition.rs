@@ -52,6 +52,8 @@ struct State {
     /// `None` once it is closed or deleted.
     log: Option<Log>,
     replica: Replica,
+    /// Whether the log may be from before the partition was taken away, and was kept for want of a leader ([`Partition::assigned_as_newcomer`]).
+    may_be_outdated: bool,
     /// Consumers' fetches that wait for committed records.
     fetches: Watches,
     /// Replicas' fetches that wait for any.
@@ -157,6 +159,7 @@ impl Partition {
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
         let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
         let state = State {
+            may_be_outdated: replica.assignment().leader.is_none(),
             log: Some(log),
             replica,
             fetches,
@@ -574,6 +577,7 @@ pub enum DeleteRecordsError {
 
 impl State {
     fn assigned(&mut self, tick: Tick, assignment: Assignment) {
+        self.may_be_outdated &= assignment.leader.is_none();
         if *self.replica.assignment() != assignment {
             self.step(tick, Event::Assigned(assignment));
             self.wake();

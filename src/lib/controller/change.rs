@@ -8,7 +8,7 @@
 //! | who leads now, though it is shutting down | in sync and alive: nobody else can |
 //! | the first of the replicas that is in the ELR and active | it is the ISR alone then |
 //! | the last known leader, or the one to whom it gave way | ISR and ELR are empty; it recovers |
-//! | the first of the replicas that is active, of those that have lost least | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
+//! | who was in sync last and is active, of those that have lost least | `unclean.leader.election.enable`; it recovers, and what others have more is lost |
 //! | nobody | |
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -85,17 +85,19 @@ impl Partition {
         Some((state.replica.copy_ask(log.latest_epoch())?, log.start()))
     }
 
-    /// [`Partition::assigned`] for a replica that is being moved here, and is to copy from a leader. Where this node may have missed that it was
-    /// no replica in between, nobody has kept tombstones and markers for it: a compacted log is emptied then. Gives whether it was.
+    /// [`Partition::assigned`] for a replica that is being moved here. Where this node may have missed that it was no replica in between, nobody
+    /// has kept tombstones and markers for it: a compacted log is emptied then, as soon as there is a leader to copy from. Gives whether it was.
     pub fn assigned_as_newcomer(&self, tick: Tick, now: WallMs, assignment: Assignment) -> bool {
         let mut guard = self.lock();
         let state = &mut *guard;
         let before = state.replica.assignment();
-        // No leader can be counting on this log: nothing was asked in its epoch yet. Without a leader the log was kept as perhaps the last.
-        let may_have_missed = before.leader_epoch < assignment.leader_epoch
-            && (before.leader.is_none() || before.partition_epoch.saturating_add(1) < assignment.partition_epoch);
+        // To be taken away is a leader epoch, and to be given back one more change.
+        state.may_be_outdated |=
+            before.leader_epoch < assignment.leader_epoch && before.partition_epoch.saturating_add(1) < assignment.partition_epoch;
+        // The leader's epoch is new here either way, so it cannot be counting on this log.
+        let is_due = state.may_be_outdated && assignment.leader.is_some();
         state.assigned(tick, assignment);
-        let is_outdated = |log: &&mut Log| may_have_missed && log.config().topic.compact && log.start() < log.end();
+        let is_outdated = |log: &&mut Log| is_due && log.config().topic.compact && log.start() < log.end();
         let Some(log) = state.log.as_mut().filter(is_outdated) else { return false };
         if let Err(LogError::Io { source, .. }) = log.truncate_fully_and_start_at(Offset::ZERO, now) {
             self.faults.failed(&self.tp, Work::Copy, &source);

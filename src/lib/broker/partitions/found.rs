@@ -53,12 +53,13 @@ impl Partitions {
     /// markers for it in between. Where nobody leads it may be all that is left.
     fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
         let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
-        topic.partition(tp.partition).is_some_and(|now| self.is_coming(now)) && TopicConfig::read(&wanted.layers, &topic.settings).compact
+        topic.partition(tp.partition).is_some_and(|now| now.leader.is_some() && self.is_coming(now))
+            && TopicConfig::read(&wanted.layers, &topic.settings).compact
     }
 
-    /// Whether it is being moved here, has a leader to copy from, and nothing rests on what is here.
+    /// Whether it is being moved here, and has not been in sync since that began: no election rests on what is here.
     pub(super) fn is_coming(&self, now: &Partition) -> bool {
-        now.leader.is_some() && now.adding.contains(&self.me) && !now.isr.contains(&self.me) && !now.elr.contains(&self.me)
+        now.adding.contains(&self.me) && ![&now.isr, &now.elr, &now.left].iter().any(|ids| ids.contains(&self.me))
     }
 
     /// Gives a folder a name that no partition has, and says so.

@@ -316,7 +316,8 @@ fn a_compacted_log_that_may_have_been_taken_away_unseen_is_copied_anew() {
     // Each state: whether it has a leader, its leader epoch and partition epoch, and where the log ends then.
     let cases = [
         ("compact", &[(true, 2, 2, 0)][..]),
-        ("compact", &[(true, 1, 1, 5), (true, 1, 9, 5), (true, 2, 10, 5)]),
+        ("compact", &[(true, 1, 1, 5), (true, 1, 9, 5), (true, 2, 10, 5), (false, 3, 11, 5), (true, 4, 12, 5)]),
+        ("compact, once in sync", &[(true, 2, 2, 5)]),
         ("compact", &[(false, 2, 2, 5), (true, 3, 3, 0)]),
         ("delete", &[(true, 2, 2, 5)]),
     ];
@@ -324,11 +325,13 @@ fn a_compacted_log_that_may_have_been_taken_away_unseen_is_copied_anew() {
         let (folder, mut image, partitions) = filled();
         partitions.checkpoint().expect("notes");
         let other = BrokerId::new(2).expect("not negative");
+        let (policy, left) = policy.split_once(',').map_or((policy, Vec::new()), |(policy, _)| (policy, vec![me()]));
         let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
         for (is_led, leader_epoch, partition_epoch, end) in states.iter().copied() {
             let coming = controller::Partition {
                 replicas: vec![other, me()],
                 isr: vec![other],
+                left: left.clone(),
                 adding: vec![me()],
                 leader: is_led.then_some(other),
                 leader_epoch: crate::types::LeaderEpoch::new(leader_epoch).expect("not negative"),
