@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use crate::types::{BrokerId, Tick};
 
-use super::{Effect, Replica};
+use super::{Assignment, Effect, Replica};
 
 /// How long a proposal rests before it is sent again, in milliseconds (Kafka's `AlterPartitionManager` retries after 50).
 const REST_MS: u64 = 50;
@@ -23,6 +23,8 @@ const REST_MS: u64 = 50;
 const REFUSED_MS: u64 = 200;
 /// How long a replica whose process is dead stays in the ISR where the controller does not take it out, in milliseconds: it mostly does, at once.
 const DEAD_MS: u64 = 1000;
+/// How far a follower may be behind, in milliseconds, whose joining takes its leader out of the partition.
+const HAND_OVER_MS: u64 = 1000;
 
 /// What became of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,22 +68,29 @@ impl Replica {
         seen.is_some() && seen == self.assignment.eligible.get(&id).copied()
     }
 
-    /// Proposes a follower that has everything which is committed, and everything from before this epoch. Where the mark rests, that may be
-    /// far from all that was taken with acks=1, and a move would end at its joining and delete the rest: there it has to have caught up.
+    /// Proposes a follower that has everything which is committed, and everything from before this epoch.
     pub(super) fn isr_grow(&mut self, now: Tick, id: BrokerId, out: &mut Vec<Effect>) {
         if self.proposal.is_some() || now < self.propose_from || self.assignment.isr.contains(&id) || !self.may_join(id) {
             return;
         }
-        let Some(follower) = self.followers.get(&id) else { return };
-        let has_caught_up = self.required() <= self.in_sync() || follower.is_caught_up(now, self.log_end, self.rules.lag_ms_max);
-        let has_the_rest = has_caught_up && follower.end.is_some_and(|end| self.epoch_start <= end);
+        let end = self.followers.get(&id).and_then(|follower| follower.end);
+        let epoch_start = self.epoch_start;
         #[cfg(test)]
-        let has_the_rest = has_the_rest || self.joins_early;
-        if has_the_rest && follower.end.is_some_and(|end| self.high_watermark.get() <= end) {
+        let epoch_start = if self.joins_early { crate::types::Offset::ZERO } else { epoch_start };
+        if end.is_some_and(|end| self.high_watermark.get() <= end && epoch_start <= end) && !self.would_drop_much(now, id) {
             let mut isr = self.assignment.isr.clone();
             isr.insert(id);
             self.propose(isr, out);
         }
+    }
+
+    /// Whether that follower's joining would end a move and delete this log, while it lacks much of it. Where the mark rests, to have reached
+    /// that says nothing of what was taken with acks=1 since.
+    fn would_drop_much(&self, now: Tick, id: BrokerId) -> bool {
+        let Assignment { replicas, removing, isr, .. } = &self.assignment;
+        let ends_move = removing.contains(&self.me) && replicas.difference(removing).all(|other| *other == id || isr.contains(other));
+        let is_close = self.followers.get(&id).is_some_and(|follower| follower.is_caught_up(now, self.log_end, HAND_OVER_MS));
+        ends_move && self.in_sync() < self.required() && !is_close
     }
 
     /// Sends a proposal again, or proposes an ISR without those that have fallen behind.

@@ -34,6 +34,8 @@ pub struct Assignment {
     pub isr: BTreeSet<BrokerId>,
     /// All replicas, those that are being added included.
     pub replicas: BTreeSet<BrokerId>,
+    /// Those of them that go once all others are in sync.
+    pub removing: BTreeSet<BrokerId>,
     /// The replicas that may join the ISR, each under its present registration: neither fenced nor shutting down (KIP-841, KIP-903).
     pub eligible: BTreeMap<BrokerId, BrokerEpoch>,
 }
@@ -292,7 +294,7 @@ pub struct Replica {
     /// Where the leader's log begins, as its follower last heard.
     leader_start: Offset,
     waiting: Waiting,
-    /// A mistake on purpose, for the simulator: who joins the ISR need not have more than the mark, such as this epoch's start.
+    /// A mistake on purpose, for the simulator: who joins the ISR need not have reached this epoch's start.
     #[cfg(test)]
     pub(crate) joins_early: bool,
     cut_off: bool,

@@ -115,6 +115,7 @@ impl World {
         let all: BTreeSet<BrokerId> = NODES.map(broker).into();
         let registration = |id: i32| BrokerEpoch::new(i64::from(id)).expect("not negative");
         let first = Assignment {
+            removing: BTreeSet::new(),
             leader: Some(broker(1)),
             leader_epoch: LeaderEpoch::ZERO,
             partition_epoch: 0,

@@ -113,6 +113,7 @@ impl Stage {
             partition_epoch: words.number("pe", 0) as i32,
             isr: brokers(isr),
             replicas: brokers(replicas),
+            removing: brokers(words.maybe("removing").unwrap_or_default()),
             eligible: eligible(words.maybe("eligible").unwrap_or(replicas)),
         };
         let rules = ReplicaRules { min_in_sync: words.number("min", 1) as u32, lag_ms_max: words.number("lag", 30_000) as u64 };

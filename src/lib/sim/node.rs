@@ -661,6 +661,7 @@ fn assignment_of(partition: &controller::Partition, active: &BTreeMap<BrokerId, 
         partition_epoch: partition.partition_epoch,
         isr: partition.isr.iter().copied().collect(),
         replicas: partition.replicas.iter().copied().collect(),
+        removing: partition.removing.iter().copied().collect(),
         eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect(),
     }
 }

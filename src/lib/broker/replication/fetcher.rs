@@ -426,6 +426,7 @@ mod tests {
         let epoch = partition.append(&batch, Acks::Leader, tick, wall).expect("appends").epoch;
         let replicas = std::collections::BTreeSet::from([node.id(), leader]);
         let assignment = Assignment {
+            removing: [].into(),
             leader: Some(leader),
             leader_epoch: epoch.next(),
             partition_epoch: 9,
