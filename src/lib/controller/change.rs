@@ -325,7 +325,9 @@ impl<'a> Next<'a> {
     /// Of those that are there the one that is likely to have most: not one that a move has just begun to fill.
     fn best_of_all(&self, electorate: &Electorate<'_>) -> Option<BrokerId> {
         let active = self.by_last_in_sync().filter(|id| electorate.active.contains(id));
-        active.min_by_key(|id| self.to.emptied.iter().position(|other| other == id))
+        let Partition { adding, left, emptied, bare, .. } = &self.to;
+        let is_new = |id| adding.contains(&id) && !left.contains(&id) && !self.now.isr.contains(&id);
+        active.min_by_key(|id| (bare.contains(id), is_new(*id), emptied.iter().position(|other| other == id)))
     }
 
     fn settle_leader(&mut self, electorate: &Electorate<'_>, rules: ElectionRules) {
