@@ -7,7 +7,7 @@ pub const VERB: Verb = Verb {
     name: "produce",
     about: "Store records: lines of stdin or of files",
     more: "Every line is a record, empty ones too, and so is a last line without newline. Lines that come slowly are stored at once, unless linger.ms is set.\n\
-           A line may have the length that the broker's max.message.bytes allows. With --acks 0 nobody says what is refused, and what \
+           A line may have the length that the broker's max.message.bytes allows; a terminal takes 4094 bytes. With --acks 0 nobody says what is refused, and what \
            follows a refused record may be lost with it. With --acks 1 what is sent again may come twice, or behind later records; \
            -X max.in.flight.requests.per.connection=1 keeps the order.\n\n\
            Input formats (-f):\n\
