@@ -84,13 +84,13 @@ impl Replica {
         }
     }
 
-    /// Whether that follower's joining would end a move and delete this log, while it lacks much of it. Where the mark rests, to have reached
-    /// that says nothing of what was taken with acks=1 since.
+    /// Whether that follower's joining would end a move and delete this log, while it lacks much of it. Where the mark has rested, to have reached
+    /// it says nothing of what was taken with acks=1 since.
     fn would_drop_much(&self, now: Tick, id: BrokerId) -> bool {
         let Assignment { replicas, removing, isr, .. } = &self.assignment;
         let ends_move = removing.contains(&self.me) && replicas.difference(removing).all(|other| *other == id || isr.contains(other));
         let is_close = self.followers.get(&id).is_some_and(|follower| follower.is_caught_up(now, self.log_end, HAND_OVER_MS));
-        ends_move && self.in_sync() < self.required() && !is_close
+        ends_move && self.high_watermark.get() < self.rested_to && !is_close
     }
 
     /// Sends a proposal again, or proposes an ISR without those that have fallen behind.

@@ -294,6 +294,8 @@ pub struct Replica {
     /// Where the leader's log begins, as its follower last heard.
     leader_start: Offset,
     waiting: Waiting,
+    /// Where the log ended when the mark last rested for want of replicas in sync.
+    rested_to: Offset,
     /// A mistake on purpose, for the simulator: who joins the ISR need not have reached this epoch's start.
     #[cfg(test)]
     pub(crate) joins_early: bool,
@@ -320,6 +322,7 @@ impl Replica {
             perhaps: BTreeSet::new(),
             leader_start: marks.start,
             waiting: Waiting::default(),
+            rested_to: Offset::ZERO,
             #[cfg(test)]
             joins_early: false,
             cut_off: false,
@@ -535,7 +538,12 @@ impl Replica {
 
     /// Moves the high watermark to the smallest log end among those that count, where this node leads and the ISR is large enough.
     fn advance(&mut self, now: Tick, out: &mut Vec<Effect>) {
-        if !self.is_leader() || self.in_sync() < self.required() {
+        if !self.is_leader() {
+            self.rested_to = Offset::ZERO;
+            return;
+        }
+        if self.in_sync() < self.required() {
+            self.rested_to = self.log_end;
             return;
         }
         let Some(slowest) = self.slowest(now) else { return };
