@@ -327,7 +327,10 @@ impl<'a> Next<'a> {
         let active = self.by_last_in_sync().filter(|id| electorate.active.contains(id));
         let Partition { adding, left, emptied, bare, .. } = &self.to;
         let is_new = |id| adding.contains(&id) && !left.contains(&id) && !self.now.isr.contains(&id);
-        active.min_by_key(|id| (bare.contains(id), is_new(*id), emptied.iter().position(|other| other == id)))
+        // Any other that has lost records may have lost all of them: that is only remembered where there is no leader.
+        let last = self.now.isr.iter().chain(left).next();
+        let is_last_there = last.is_some_and(|last| electorate.active.contains(last) && !bare.contains(last));
+        active.min_by_key(|id| (is_last_there && is_new(*id), emptied.iter().position(|other| other == id)))
     }
 
     fn settle_leader(&mut self, electorate: &Electorate<'_>, rules: ElectionRules) {
