@@ -52,7 +52,7 @@ struct State {
     /// `None` once it is closed or deleted.
     log: Option<Log>,
     replica: Replica,
-    /// Whether the log may be from before the partition was taken away, and was kept for want of a leader ([`Partition::assigned_as_newcomer`]).
+    /// Whether the log may be from before the partition was taken away; that is settled once it has a leader ([`Partition::assigned_as_newcomer`]).
     may_be_outdated: bool,
     /// Consumers' fetches that wait for committed records.
     fetches: Watches,
@@ -159,7 +159,7 @@ impl Partition {
         let (tp, topic_id) = (log.tp().clone(), log.topic_id());
         let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
         let state = State {
-            may_be_outdated: replica.assignment().leader.is_none(),
+            may_be_outdated: true,
             log: Some(log),
             replica,
             fetches,
