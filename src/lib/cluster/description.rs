@@ -20,6 +20,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use serde::{Deserialize, Serialize};
 
 use super::ClusterError;
+use crate::config::yaml::Scalar;
 use crate::config::{self, Scope};
 use crate::types::{BrokerId, TopicName};
 
@@ -129,13 +130,13 @@ pub fn numbered(count: usize) -> Vec<DescribedNode> {
 
 impl<'de> Deserialize<'de> for PortChoice {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PortChoice, D::Error> {
-        parsed(PortChoice::parse).deserialize(deserializer)
+        parsed("port", PortChoice::parse).deserialize(deserializer)
     }
 }
 
 fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BrokerId, D::Error> {
     let id = |text: &str| text.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{text}' is no node id: it is 0 or more"));
-    parsed(id).deserialize(deserializer)
+    parsed("id", id).deserialize(deserializer)
 }
 
 fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<DescribedNode>>, D::Error> {
@@ -205,7 +206,7 @@ impl<'de> Visitor<'de> for KeysVisitor {
                 };
                 checked.map(|()| text.to_owned()).map_err(|error| error.to_string())
             };
-            let value = map.next_value_seed(Parsed { is_text: config::is_text(&name), parse: checked })?;
+            let value = map.next_value_seed(Scalar { name: &name, is_text: config::is_text(&name), parse: checked })?;
             settings.insert(name, value);
         }
         Ok(settings)
@@ -278,73 +279,22 @@ fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(d
         let fits = text.parse().ok().filter(|count| T::from(1) <= *count);
         fits.map(Some).ok_or_else(|| format!("'{text}' is no count: there is at least 1"))
     };
-    parsed(count).deserialize(deserializer)
+    parsed("the count", count).deserialize(deserializer)
 }
 
-/// One value of YAML, whose text is read by a function: what that refuses has the value's line, as any mistake inside of a visitor.
-struct Parsed<F> {
-    /// Whether it is a text that may look like a number.
-    is_text: bool,
-    parse: F,
+/// A value that is no text.
+fn parsed<F>(name: &str, parse: F) -> Scalar<'_, F> {
+    Scalar { name, is_text: false, parse }
 }
 
-fn parsed<F>(parse: F) -> Parsed<F> {
-    Parsed { is_text: false, parse }
-}
-
-impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Parsed<F> {
-    type Value = T;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Parsed<F> {
-    type Value = T;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("one value")
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<T, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<T, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<T, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_u128<E: Error>(self, _: u128) -> Result<T, E> {
-        // The reader's own error would show it, and it may be a password.
-        Err(E::custom(config::yaml::NEEDS_QUOTES))
-    }
-
-    fn visit_i128<E: Error>(self, _: i128) -> Result<T, E> {
-        Err(E::custom(config::yaml::NEEDS_QUOTES))
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<T, E> {
-        if self.is_text { Err(E::custom(config::yaml::NEEDS_QUOTES)) } else { self.visit_str(&value.to_string()) }
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<T, E> {
-        (self.parse)(value).map_err(E::custom)
-    }
-}
-
-/// The same for a name, which is taken as it is written: `1.50` is no number there.
+/// A name, which is taken as it is written: `1.50` is no number there.
 struct Name<F>(F);
 
 impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Name<F> {
     type Value = T;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
-        deserializer.deserialize_str(parsed(self.0))
+        deserializer.deserialize_str(parsed("a name", self.0))
     }
 }
 

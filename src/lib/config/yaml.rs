@@ -1,7 +1,77 @@
-//! What is wrong with a file of settings, in words that may be shown. Owns which of them may be a password; must never know a setting.
+//! What files of settings in YAML have in common: how one value is read, and what is wrong in words that may be shown. Owns which of them
+//! may be a password; must never know a setting.
+
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 /// Why a text is refused that looks like a fraction or a huge number: of a password `2024.10` the reader would give `2024.1`.
-pub const NEEDS_QUOTES: &str = "YAML takes this text for a number, and would change it: put it in quotes";
+const NEEDS_QUOTES: &str = "YAML takes this text for a number, and would change it: put it in quotes";
+
+/// One value, whose text is read by a function. What that refuses has the value's line, as any mistake inside of a visitor.
+pub struct Scalar<'a, F> {
+    /// What errors call it.
+    pub name: &'a str,
+    /// Whether it is a text that may look like a number.
+    pub is_text: bool,
+    /// Reads the text, or says what is wrong with it.
+    pub parse: F,
+}
+
+impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Scalar<'_, F> {
+    type Value = T;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de, T, F: FnOnce(&str) -> Result<T, String>> Visitor<'de> for Scalar<'_, F> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "one value for {}", self.name)
+    }
+
+    fn visit_bool<E: Error>(self, value: bool) -> Result<T, E> {
+        self.visit_str(&value.to_string())
+    }
+
+    fn visit_i64<E: Error>(self, value: i64) -> Result<T, E> {
+        self.visit_str(&value.to_string())
+    }
+
+    fn visit_u64<E: Error>(self, value: u64) -> Result<T, E> {
+        self.visit_str(&value.to_string())
+    }
+
+    fn visit_u128<E: Error>(self, _: u128) -> Result<T, E> {
+        // The reader's own error would show it, and it may be a password.
+        Err(E::custom(NEEDS_QUOTES))
+    }
+
+    fn visit_i128<E: Error>(self, _: i128) -> Result<T, E> {
+        Err(E::custom(NEEDS_QUOTES))
+    }
+
+    fn visit_f64<E: Error>(self, value: f64) -> Result<T, E> {
+        if self.is_text { Err(E::custom(NEEDS_QUOTES)) } else { self.visit_str(&value.to_string()) }
+    }
+
+    fn visit_str<E: Error>(self, value: &str) -> Result<T, E> {
+        (self.parse)(value).map_err(E::custom)
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<T, E> {
+        Err(E::custom(format!("{} has no value", self.name)))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<T, A::Error> {
+        // Read to its end, so that the error is about the setting and not about YAML.
+        while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
+        Err(A::Error::custom(format!("{} takes one value, not a mapping", self.name)))
+    }
+}
 
 /// The error of reading `file` with its place there, and without text that stood in the wrong place: `sasl.password=…`
 /// for `sasl.password: …` is one text, or one key.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use klog::config::{JAAS, is_text, start_key, text, yaml};
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
 use crate::exit::Failure;
 use crate::text::properties;
@@ -77,79 +77,10 @@ impl<'de> Visitor<'de> for Settings<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(name) = map.next_key::<String>()? {
-            map.next_value_seed(Setting { name: &name, take: &mut *self.take })?;
+            let is_text = is_text(&name) || ["secret", "data"].contains(&name.as_str());
+            map.next_value_seed(yaml::Scalar { name: &name, is_text, parse: |value: &str| (self.take)(&name, value) })?;
         }
         Ok(())
-    }
-}
-
-/// One value; an error that is made here carries the value's line.
-struct Setting<'a> {
-    name: &'a str,
-    take: &'a mut dyn FnMut(&str, &str) -> Result<(), String>,
-}
-
-impl Setting<'_> {
-    fn give<E: Error>(self, value: &str) -> Result<(), E> {
-        (self.take)(self.name, value).map_err(E::custom)
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for Setting<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Setting<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "one value for {}", self.name)
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<(), E> {
-        self.give(if value { "true" } else { "false" })
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<(), E> {
-        self.give(&value.to_string())
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<(), E> {
-        self.give(&value.to_string())
-    }
-
-    fn visit_u128<E: Error>(self, _: u128) -> Result<(), E> {
-        // The reader's own error would show it, and it may be the secret.
-        Err(E::custom(yaml::NEEDS_QUOTES))
-    }
-
-    fn visit_i128<E: Error>(self, _: i128) -> Result<(), E> {
-        Err(E::custom(yaml::NEEDS_QUOTES))
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
-        if is_text(self.name) || ["secret", "data"].contains(&self.name) {
-            return Err(E::custom(yaml::NEEDS_QUOTES));
-        }
-        self.give(&value.to_string())
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<(), E> {
-        self.give(value)
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<(), E> {
-        Err(E::custom(format!("{} has no value", self.name)))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        // Read to its end, so that the error is about the setting and not about YAML.
-        while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-        Err(A::Error::custom(format!("{} takes one value, not a mapping", self.name)))
     }
 }
 
