@@ -76,7 +76,7 @@ _klog() {
             klog__subcmd__acl,add)
                 cmd="klog__subcmd__acl__subcmd__add"
                 ;;
-            klog__subcmd__acl,list)
+            klog__subcmd__acl,list|klog__subcmd__acl,ls)
                 cmd="klog__subcmd__acl__subcmd__list"
                 ;;
             klog__subcmd__acl,remove)
@@ -121,7 +121,7 @@ _klog() {
             klog__subcmd__cluster,kill)
                 cmd="klog__subcmd__cluster__subcmd__kill"
                 ;;
-            klog__subcmd__cluster,list)
+            klog__subcmd__cluster,list|klog__subcmd__cluster,ls)
                 cmd="klog__subcmd__cluster__subcmd__list"
                 ;;
             klog__subcmd__cluster,logs)
@@ -187,7 +187,7 @@ _klog() {
             klog__subcmd__group,kick)
                 cmd="klog__subcmd__group__subcmd__kick"
                 ;;
-            klog__subcmd__group,list)
+            klog__subcmd__group,list|klog__subcmd__group,ls)
                 cmd="klog__subcmd__group__subcmd__list"
                 ;;
             klog__subcmd__group,reset)
@@ -205,7 +205,7 @@ _klog() {
             klog__subcmd__profile,delete)
                 cmd="klog__subcmd__profile__subcmd__delete"
                 ;;
-            klog__subcmd__profile,list)
+            klog__subcmd__profile,list|klog__subcmd__profile,ls)
                 cmd="klog__subcmd__profile__subcmd__list"
                 ;;
             klog__subcmd__profile,properties)
@@ -220,7 +220,7 @@ _klog() {
             klog__subcmd__profile,use)
                 cmd="klog__subcmd__profile__subcmd__use"
                 ;;
-            klog__subcmd__quota,list)
+            klog__subcmd__quota,list|klog__subcmd__quota,ls)
                 cmd="klog__subcmd__quota__subcmd__list"
                 ;;
             klog__subcmd__quota,remove)
@@ -250,7 +250,7 @@ _klog() {
             klog__subcmd__topic,grow)
                 cmd="klog__subcmd__topic__subcmd__grow"
                 ;;
-            klog__subcmd__topic,list)
+            klog__subcmd__topic,list|klog__subcmd__topic,ls)
                 cmd="klog__subcmd__topic__subcmd__list"
                 ;;
             klog__subcmd__topic,offsets)
@@ -286,7 +286,7 @@ _klog() {
             klog__subcmd__txn,hanging)
                 cmd="klog__subcmd__txn__subcmd__hanging"
                 ;;
-            klog__subcmd__txn,list)
+            klog__subcmd__txn,list|klog__subcmd__txn,ls)
                 cmd="klog__subcmd__txn__subcmd__list"
                 ;;
             klog__subcmd__txn,producers)
@@ -298,7 +298,7 @@ _klog() {
             klog__subcmd__user,delete)
                 cmd="klog__subcmd__user__subcmd__delete"
                 ;;
-            klog__subcmd__user,list)
+            klog__subcmd__user,list|klog__subcmd__user,ls)
                 cmd="klog__subcmd__user__subcmd__list"
                 ;;
             klog__subcmd__user,password)
@@ -5355,6 +5355,8 @@ _klog_live() {
     fi
     local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
     local COMP_CWORD=$((COMP_CWORD + ${#verb[@]}))
-    _klog klog "$2" "${COMP_WORDS[COMP_CWORD - 1]}"
+    local flag="${COMP_WORDS[COMP_CWORD - 1]}"
+    [[ $flag == = ]] && flag="${COMP_WORDS[COMP_CWORD - 2]}"
+    _klog klog "$2" "$flag"
 }
 complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-cluster klog-top klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man

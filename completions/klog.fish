@@ -145,26 +145,26 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l no-headers -d 'Lea
 complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "create" -d 'Make topics'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "list" -d 'List topics with their records and sizes'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "describe" -d 'Show partitions, replicas, offsets and settings'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "delete" -d 'Delete topics with all their records'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "config" -d 'Show and change the settings of a topic'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "grow" -d 'Add partitions'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "replicas" -d 'Give partitions more or fewer replicas, or other brokers'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "trim" -d 'Delete the records before a position'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "offsets" -d 'Show where partitions start and end, and what is where'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "apply" -d 'Make topics what a file says'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list describe delete config grow replicas trim offsets apply copy" -f -a "copy" -d 'Make a topic like another one, with its records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "create" -d 'Make topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "list" -d 'List topics with their records and sizes'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "describe" -d 'Show partitions, replicas, offsets and settings'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "delete" -d 'Delete topics with all their records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "config" -d 'Show and change the settings of a topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "grow" -d 'Add partitions'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "replicas" -d 'Give partitions more or fewer replicas, or other brokers'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "trim" -d 'Delete the records before a position'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "offsets" -d 'Show where partitions start and end, and what is where'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "apply" -d 'Make topics what a file says'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "copy" -d 'Make a topic like another one, with its records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s p -l partitions -d 'How many partitions [default: the broker\'s num.partitions]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s r -l replicas -d 'How many replicas [default: the broker\'s default.replication.factor]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s c -l config -d 'A setting of the topic' -r
@@ -180,18 +180,18 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s i -l internal -d 'Also those that brokers keep for themselves'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -l names -d 'Only their names: nothing else is asked for'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s i -l internal -d 'Also those that brokers keep for themselves'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l names -d 'Only their names: nothing else is asked for'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l health -d 'Only partitions that are not well' -r -f -a "under-replicated\t''
 offline\t''
 under-min-isr\t''"
@@ -317,33 +317,33 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "list" -d 'List groups with state, members and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "reset" -d 'Move what a group committed'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "export" -d 'Write what a group committed as topic,partition,offset'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "delete" -d 'Delete groups without members, with all they committed'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "forget" -d 'Delete what a group committed for topics that it does not read now'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list describe reset export delete forget kick" -f -a "kick" -d 'Put members out of a group: others get their partitions'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l names -d 'Only their names: nothing else is asked for'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "list" -d 'List groups with state, members and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "reset" -d 'Move what a group committed'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "export" -d 'Write what a group committed as topic,partition,offset'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "delete" -d 'Delete groups without members, with all they committed'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "forget" -d 'Delete what a group committed for topics that it does not read now'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "kick" -d 'Put members out of a group: others get their partitions'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l names -d 'Only their names: nothing else is asked for'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
@@ -412,21 +412,21 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -f -a "list" -d 'List transactional ids with the state of their last transaction'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -f -a "describe" -d 'Show who has a transactional id, and what its open transaction wrote to'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -f -a "producers" -d 'Show the idempotent producers that partitions remember'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -f -a "hanging" -d 'Find transactions that no coordinator knows of any more'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list describe producers hanging abort" -f -a "abort" -d 'Abort open transactions'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l state -d 'Only in this state' -r -f -a "Empty\t''
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "list" -d 'List transactional ids with the state of their last transaction'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "describe" -d 'Show who has a transactional id, and what its open transaction wrote to'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "producers" -d 'Show the idempotent producers that partitions remember'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "hanging" -d 'Find transactions that no coordinator knows of any more'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "abort" -d 'Abort open transactions'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l state -d 'Only in this state' -r -f -a "Empty\t''
 Ongoing\t''
 PrepareCommit\t''
 PrepareAbort\t''
@@ -434,18 +434,18 @@ CompleteCommit\t''
 CompleteAbort\t''
 PrepareEpochFence\t''
 Dead\t''"
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l producer-id -d 'Only of this producer' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l longer-than -d 'Only with a transaction that has been open for longer: 30s, 5m' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l producer-id -d 'Only of this producer' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l longer-than -d 'Only with a transaction that has been open for longer: 30s, 5m' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'The names are regular expressions, each matching a whole name'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
@@ -493,37 +493,37 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "up" -d 'Start a local cluster, or what of it does not run'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "run" -d 'Run a command with a throw-away cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "status" -d 'Show the nodes of a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "kill" -d 'Kill nodes as a crash would (SIGKILL)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "pause" -d 'Let nodes stand still (SIGSTOP): silent, but not gone'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "resume" -d 'Let paused nodes go on'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "stop" -d 'Stop nodes cleanly: they hand over what they lead first'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "start" -d 'Start nodes that do not run, on the ports that they had'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "restart" -d 'Stop nodes cleanly and start them again'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "isolate" -d 'Cut nodes off from all others'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "partition" -d 'Cut two sets of nodes off from each other'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "delay" -d 'Let each message that a node sends to others wait'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "heal" -d 'Take away what isolate, partition and delay did'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "add" -d 'Add a node to a running cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "decommission" -d 'Move all partitions off a node, then take it out of the cluster for good'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "logs" -d 'Show what nodes said'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "down" -d 'Stop all nodes of a local cluster; the data stay'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "rm" -d 'Remove a local cluster with all its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "list" -d 'List local clusters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "info" -d 'Show what any cluster is: brokers, controller, quorum, features, APIs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "elect" -d 'Have the preferred replica of partitions lead them again'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list info elect quorum" -f -a "quorum" -d 'Show the quorum that holds the metadata of any cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "up" -d 'Start a local cluster, or what of it does not run'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "run" -d 'Run a command with a throw-away cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "status" -d 'Show the nodes of a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "kill" -d 'Kill nodes as a crash would (SIGKILL)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "pause" -d 'Let nodes stand still (SIGSTOP): silent, but not gone'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "resume" -d 'Let paused nodes go on'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "stop" -d 'Stop nodes cleanly: they hand over what they lead first'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "start" -d 'Start nodes that do not run, on the ports that they had'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "restart" -d 'Stop nodes cleanly and start them again'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "isolate" -d 'Cut nodes off from all others'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "partition" -d 'Cut two sets of nodes off from each other'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "delay" -d 'Let each message that a node sends to others wait'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "heal" -d 'Take away what isolate, partition and delay did'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "add" -d 'Add a node to a running cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "decommission" -d 'Move all partitions off a node, then take it out of the cluster for good'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "logs" -d 'Show what nodes said'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "down" -d 'Stop all nodes of a local cluster; the data stay'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "rm" -d 'Remove a local cluster with all its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "list" -d 'List local clusters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "info" -d 'Show what any cluster is: brokers, controller, quorum, features, APIs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "elect" -d 'Have the preferred replica of partitions lead them again'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay heal add decommission logs down rm list ls info elect quorum" -f -a "quorum" -d 'Show the quorum that holds the metadata of any cluster'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'How many nodes [default: those that there are, else 3]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Its name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Where the nodes\' data folders are [default: $XDG_DATA_HOME/klog/clusters/NAME]' -r
@@ -723,15 +723,15 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
@@ -832,28 +832,28 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -f -a "list" -d 'List users and how their passwords are kept'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -f -a "create" -d 'Make a user'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -f -a "password" -d 'Give a user another password'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list create password delete" -f -a "delete" -d 'Remove users, or one of their credentials'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -f -a "list" -d 'List users and how their passwords are kept'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -f -a "create" -d 'Make a user'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -f -a "password" -d 'Give a user another password'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -f -a "delete" -d 'Remove users, or one of their credentials'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l mechanism -d 'Of this mechanism alone [default: both]' -r -f -a "SCRAM-SHA-256\t''
 SCRAM-SHA-512\t''"
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l iterations -d 'How often the password is stretched, 4096 to 16384 [default: as before, else 4096]' -r
@@ -893,33 +893,33 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -f -a "list" -d 'List quotas'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -f -a "set" -d 'Set quotas'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list set remove" -f -a "remove" -d 'Take quotas away'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l user -d 'Of this user' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l client-id -d 'Of clients that name themselves so' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l ip -d 'Of clients from this address' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l user-defaults -d 'Of all users without a quota of their own'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l client-defaults -d 'Of all client ids without a quota of their own'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l ip-defaults -d 'Of all addresses without a quota of their own'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -f -a "list" -d 'List quotas'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -f -a "set" -d 'Set quotas'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -f -a "remove" -d 'Take quotas away'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l user -d 'Of this user' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l client-id -d 'Of clients that name themselves so' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l ip -d 'Of clients from this address' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l user-defaults -d 'Of all users without a quota of their own'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l client-defaults -d 'Of all client ids without a quota of their own'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l ip-defaults -d 'Of all addresses without a quota of their own'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l user -d 'Of this user' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l client-id -d 'Of clients that name themselves so' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l ip -d 'Of clients from this address' -r
@@ -952,32 +952,32 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -f -a "list" -d 'List access rules'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -f -a "add" -d 'Allow something, or deny it'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list add remove" -f -a "remove" -d 'Remove access rules'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l user -d 'The user; \'*\' is everybody' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s t -l topic -d 'This topic' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s g -l group -d 'This consumer group' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l txn-id -d 'This transactional id' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l cluster -d 'The cluster itself'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -f -a "list" -d 'List access rules'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -f -a "add" -d 'Allow something, or deny it'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -f -a "remove" -d 'Remove access rules'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l user -d 'The user; \'*\' is everybody' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s t -l topic -d 'This topic' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s g -l group -d 'This consumer group' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l txn-id -d 'This transactional id' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l cluster -d 'The cluster itself'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l user -d 'The user; \'*\' is everybody' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s t -l topic -d 'This topic' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s g -l group -d 'This consumer group' -r
@@ -1152,30 +1152,30 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s q -l quiet -d 'Write nothing but data and errors'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -s h -l help -d 'Print help'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "list" -d 'List profiles'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "set" -d 'Make a profile of -b, -F and -X, or change what they name'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "properties" -d 'List the properties of clients, for -X'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "unset" -d 'Take properties out of a profile'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "use" -d 'Make a profile the current one; without NAME, none'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list set properties unset use delete" -f -a "delete" -d 'Delete a profile'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l profile -d 'Use the brokers and properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l json -d 'Write one JSON object (a stream: one a line), errors included'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -l no-headers -d 'Leave out the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Write nothing but data and errors'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s v -l verbose -d 'Explain what is done'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s h -l help -d 'Print help'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "list" -d 'List profiles'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "set" -d 'Make a profile of -b, -F and -X, or change what they name'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "properties" -d 'List the properties of clients, for -X'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "unset" -d 'Take properties out of a profile'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "use" -d 'Make a profile the current one; without NAME, none'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "delete" -d 'Delete a profile'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l json -d 'Write one JSON object (a stream: one a line), errors included'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Leave out the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Write nothing but data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Explain what is done'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r

@@ -74,10 +74,13 @@ fn man_pages_render_without_warnings() {
 }
 
 /// What is typed before the tab key, and the last word that klog gets then.
-const COMPLETED: [(&str, &str); 21] = [
+const COMPLETED: [(&str, &str); 24] = [
     ("klog prod", "produce"),
     ("klog produce --partitione", "--partitioner"),
     ("klog consume --isolation un", "uncommitted"),
+    ("klog consume --isolation=un", "--isolation=uncommitted"),
+    ("klog topic l", "list"),
+    ("klog topic ls --nam", "--names"),
     ("klog consume ord", "orders"),
     ("klog topic describe orders inv", "invoices"),
     ("klog group describe bil", "billing"),

@@ -20,7 +20,7 @@ pub fn script(shell: Shell) -> String {
     let mut command = if shell == Shell::Zsh { without_colons(super::command()) } else { super::command() };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "klog", &mut script);
-    let script = String::from_utf8_lossy(&script).into_owned();
+    let script = with_alias(&String::from_utf8_lossy(&script), shell);
     let links = VERBS.iter().map(|verb| format!("klog-{}", verb.name)).collect::<Vec<_>>().join(" ");
     match shell {
         Shell::Bash => script + &BASH.replace("LINKS", &links),
@@ -33,6 +33,19 @@ pub fn script(shell: Shell) -> String {
         Shell::Fish => script + &FISH.replace("LINKS", &links).replace("FLAGS", &live_flags(COMMON, VERBS).into_iter().collect::<String>()),
         _ => script,
     }
+}
+
+/// Has `ls` understood as `list`. clap does that only for an alias that it also offers, and then `l` would complete to nothing.
+fn with_alias(script: &str, shell: Shell) -> String {
+    let line = |line: &str| match shell {
+        Shell::Bash if let Some(before) = line.strip_suffix(",list)\n") => format!("{before},list|{},ls)\n", before.trim_start()),
+        Shell::Zsh => line.replace("(list)\n", "(list|ls)\n"),
+        Shell::Fish if let Some((condition, rest)) = line.split_once("\" ") => {
+            format!("{}\" {rest}", condition.replace(" list", " list ls"))
+        }
+        _ => line.to_owned(),
+    };
+    script.split_inclusive('\n').map(line).collect()
 }
 
 fn without_colons(command: clap::Command) -> clap::Command {
@@ -158,7 +171,9 @@ _klog_live() {
     fi
     local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
     local COMP_CWORD=$((COMP_CWORD + ${#verb[@]}))
-    _klog klog "$2" "${COMP_WORDS[COMP_CWORD - 1]}"
+    local flag="${COMP_WORDS[COMP_CWORD - 1]}"
+    [[ $flag == = ]] && flag="${COMP_WORDS[COMP_CWORD - 2]}"
+    _klog klog "$2" "$flag"
 }
 complete -F _klog_live -o bashdefault -o default klog LINKS
 "#;
