@@ -8,6 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::cli_consume::Following;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
 
@@ -157,4 +158,25 @@ fn who_reads_to_an_end_waits_for_what_a_dead_member_has() {
     until("it reads", LONG, || (dead.read().len() == 3).then_some(()));
     drop(dead);
     check(&node, &["consume", "t", "-g", "g", "--protocol", "consumer", "-e"], &lines(1..=3));
+}
+
+/// The coordinator gives it what it had, whatever it wants now.
+#[test]
+fn a_static_member_that_comes_back_reads_what_it_asks_for_now() {
+    let node = Node::start();
+    let back = |topic| ["consume", topic, "-g", "g", "--instance-id", "one", "-e"];
+    ok(&node, &["produce", "a"], b"1\n");
+    ok(&node, &["produce", "b"], b"2\n");
+    check(&node, &back("a"), "1\n");
+    check(&node, &back("b"), "2\n");
+    ok(&node, &["topic", "grow", "b", "2"], b"");
+    ok(&node, &["produce", "b", "-p", "1"], b"3\n");
+    check(&node, &back("b"), "3\n");
+    // Where nothing has changed there is no rebalance, which would wait for the one that is away.
+    ok(&node, &["group", "reset", "pair", "-t", "b", "--to", "latest", "-y"], b"");
+    let pair = ["one", "two"].map(|id| Following::start(&node, &["b", "-g", "pair", "--instance-id", id]));
+    until("they share", LONG, || (shares(&node, "pair") == [1, 1]).then_some(()));
+    drop(pair);
+    ok(&node, &["consume", "b", "-g", "pair", "--instance-id", "one", "-e"], b"");
+    assert_eq!(shares(&node, "pair"), [1, 1]);
 }

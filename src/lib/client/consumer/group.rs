@@ -218,6 +218,7 @@ impl Group {
             self.revoke(self.owned.clone()).await?;
         }
         self.topics = self.wanted_topics().await.map_err(Step::Retry)?;
+        let may_be_back = self.member_id.is_empty() && self.board.config.instance_id.is_some();
         let joined = self.join_once().await?;
         self.generation = Some(joined.generation_id);
         self.member_id.clone_from(&joined.member_id);
@@ -231,6 +232,7 @@ impl Group {
             self.shared_out = None;
             Vec::new()
         };
+        let may_be_old = may_be_back && assignments.is_empty();
         let request = SyncGroupRequest {
             group_id: self.group.clone(),
             generation_id: joined.generation_id,
@@ -244,7 +246,29 @@ impl Group {
         self.check(synced.error_code)?;
         let assigned = decode_assignment(synced.assignment)
             .map_err(|source| Step::Fatal(ClientError::Malformed { address: self.group.clone(), api: "SyncGroup", source }))?;
+        if may_be_old && !self.fits_topics(&assigned).await {
+            // That is a rebalance also where we do not lead: the subscription has a generation now, and so is another one.
+            self.had = assigned;
+            return Err(Step::Join);
+        }
         self.take_over(assigned, is_final).await
+    }
+
+    /// Whether what a static member had before it came back (KIP-345) will do for the topics that it wants now, as they are now: it has none but
+    /// these, and somebody has each of their partitions. The coordinator looks at neither. What cannot be found out is taken to be in order.
+    async fn fits_topics(&self, assigned: &BTreeSet<TopicPartition>) -> bool {
+        if !assigned.iter().all(|tp| self.topics.contains(&tp.topic)) {
+            return false;
+        }
+        let admin = self.client.admin();
+        // A leader looks after the topics of all members.
+        let topics = self.shared_out.iter().flat_map(BTreeMap::keys).chain(&self.topics).cloned().collect();
+        let asked = async { tokio::try_join!(admin.describe_group(&self.group), self.partition_counts(&topics)) };
+        // No heartbeat is sent meanwhile.
+        let Ok(Ok((group, counts))) = tokio::time::timeout(self.board.config.session_timeout / 3, asked).await else { return true };
+        let mut given: BTreeMap<&TopicName, usize> = BTreeMap::new();
+        group.members.iter().flat_map(|member| &member.assigned).for_each(|tp| *given.entry(&tp.topic).or_default() += 1);
+        counts.iter().all(|(topic, count)| *count <= given.get(topic).copied().unwrap_or(0))
     }
 
     async fn join_once(&mut self) -> Result<JoinGroupResponse, Step> {
