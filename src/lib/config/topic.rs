@@ -80,6 +80,8 @@ pub struct TopicConfig {
     pub delete: bool,
     /// Whether only the last record of each key is kept.
     pub compact: bool,
+    /// `unclean.leader.election.enable`: whether a replica that is not in sync may lead without anybody being asked.
+    pub elects_uncleanly: bool,
     /// How batches are stored.
     pub compression: Compression,
     /// How long the marker of a deleted key is kept.
@@ -147,6 +149,7 @@ impl TopicConfig {
         TopicConfig {
             delete: policies.iter().any(|policy| policy == "delete"),
             compact: policies.iter().any(|policy| policy == "compact"),
+            elects_uncleanly: value("unclean.leader.election.enable") == Some(Value::Boolean(true)),
             compression: match text("compression.type").as_str() {
                 "uncompressed" => Compression::None,
                 "gzip" => Compression::Gzip { level: u32::try_from(number("compression.gzip.level")).ok() },

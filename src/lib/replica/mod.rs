@@ -343,6 +343,11 @@ impl Replica {
         self.assignment.leader == Some(self.me)
     }
 
+    /// Whether this one is in the ISR.
+    pub fn is_in_sync(&self) -> bool {
+        self.assignment.isr.contains(&self.me)
+    }
+
     /// Whether every replica is in sync, and so has all that is committed.
     pub fn are_all_in_sync(&self) -> bool {
         self.assignment.replicas.is_subset(&self.assignment.isr)
@@ -393,7 +398,7 @@ impl Replica {
         if as_node.is_some() {
             return Ok(epoch);
         }
-        match (self.cut_off, self.assignment.isr.contains(&self.me)) {
+        match (self.cut_off, self.is_in_sync()) {
             (false, true) => Ok(epoch),
             (false, false) => Err(Refusal::NotLeader { leader: self.assignment.leader, epoch }),
             (true, _) => Err(Refusal::NotLeader { leader: None, epoch }),

@@ -123,10 +123,15 @@ impl Partition {
         };
         let (committed, start, end) = (state.replica.high_watermark(), log.start(), log.end());
         let has_open = log.first_unstable(log.end()).is_some();
-        let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
+        // One that leads while it is empty would cost all the others their records.
+        let may_be_elected = state.replica.is_in_sync() || log.config().topic.elects_uncleanly;
+        let todo = state.replica.copied(asked, log.latest_epoch(), has_open, said);
+        let moved_back = match todo {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
             Todo::Rest => return Ok(Copied::Rest),
+            // Committed records go, so the leader was not in sync. It has what they took the place of.
+            Todo::CutTo(to) if log.may_lack_keys(to, committed) && !may_be_elected => log.truncate_fully_and_start_at(start, now),
             Todo::CutTo(to) => log.truncate_to(to, now),
             Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
             Todo::Append => {
@@ -146,8 +151,10 @@ impl Partition {
                 return Ok(next);
             }
         };
-        if log.end() < end {
-            self.faults.cut(&self.tp, log.end()..end, committed);
+        // What is copied anew is not lost.
+        let lost_from = if let (Todo::CutTo(to), true) = (todo, log.end() == start) { to.max(start) } else { log.end() };
+        if lost_from < end {
+            self.faults.cut(&self.tp, lost_from..end, committed);
         }
         state.log_cut(tick);
         if let Err(LogError::Io { source, .. }) = &moved_back {
