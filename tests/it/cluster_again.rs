@@ -579,3 +579,36 @@ fn voters_that_stand_still_are_not_only_to_be_started() {
     place.cluster("pause 2 3 --hang").good();
     place.cluster("add").bad(1, &["klog cluster resume 2 3"]);
 }
+
+#[test]
+fn a_quota_of_clients_keeps_no_node_from_starting() {
+    let place = Place::with_nodes(3);
+    place.words("quota set controller_mutation_rate=0.01 --user-defaults").good();
+    // It is made, and its maker has to wait for long.
+    place.words("topic create big -p 9 -X default.api.timeout.ms=1000");
+    place.cluster("kill 3").good();
+    place.ended("start 3").good();
+}
+
+#[test]
+fn a_compacted_replica_that_is_cut_lacks_no_key_of_its_new_leader() {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto --set log.cleaner.backoff.ms=10").good();
+    let settings = "-c cleanup.policy=compact -c segment.ms=1000 -c min.cleanable.dirty.ratio=0";
+    place.words(&format!("topic create t --assign 4:2 {settings}")).good();
+    let read = || place.words("consume t -e -K=").good().stdout;
+    place.produce("t -K= --timestamp 1", "a=1\nb=1\n");
+    place.cluster("stop 2").good();
+    place.produce("t -K= --timestamp 1", "a=2\n");
+    // It closes the segment of the others.
+    place.produce("t -K= --timestamp 5000", "z=1\n");
+    until("it is compacted", LONG, || (read() == "b=1\na=2\nz=1\n").then_some(()));
+    place.cluster("stop 4").good();
+    place.ended("start 2").good();
+    place.cluster("elect --unclean -y").good();
+    place.produce("t -K= --timestamp 1", "y=1\n");
+    place.ended("start 4").good();
+    until("it is in sync", LONG, || (place.status()["under_replicated"] == 0).then_some(()));
+    place.cluster("stop 2").good();
+    assert_eq!(read(), "a=1\nb=1\ny=1\n");
+}

@@ -135,7 +135,7 @@ fn a_dead_node_gets_nothing_of_one_that_goes() {
     place.klog(&["topic", "create", "-q", "t", "--assign", "4:1"]).good();
     place.cluster("kill 2").good();
     // What it has itself could not be vouched for while it is away.
-    place.ended("decommission 4 -y").bad(1, &["held-0", "node 2", "is killed", "klog cluster start 2"]);
+    place.ended("decommission 4 -y").bad(1, &["held-0", "node 2", "is killed", "klog cluster start 2", "klog topic replicas held"]);
     assert_eq!(replicas(&place, "t"), serde_json::json!([4, 1]), "nothing was begun");
     place.klog(&["topic", "delete", "-q", "-y", "held"]).good();
     place.ended("decommission 4 -y").good();
@@ -418,11 +418,13 @@ fn who_adds_a_third_node_is_told_what_does_not_outlive_one() {
     let place = Place::new();
     let named = |words: &[&str]| Did::of(&place.command(words).env("KLOG_CLUSTER", "other").output().unwrap()).good();
     named(&["cluster", "up", "-d", "-n", "1", "--port", "auto", "--set", "offsets.topic.num.partitions=1"]);
-    place.produce("t", "a\n");
+    place.produce("t --txn x", "a\n");
     named(&["consume", "t", "-g", "g", "-e"]);
     assert_eq!(named(&["cluster", "add"]).stderr, "");
-    assert!(named(&["cluster", "add"]).stderr.contains("klog topic replicas __consumer_offsets -r 3"));
-    named(&["topic", "replicas", "__consumer_offsets", "-r", "3", "-y"]);
+    let told = named(&["cluster", "add"]).stderr;
+    assert!(told.contains("klog topic replicas __consumer_offsets -r 3"), "{told}");
+    assert!(told.contains("klog topic config set __transaction_state min.insync.replicas=2"), "{told}");
+    named(&["topic", "replicas", "__consumer_offsets", "__transaction_state", "-r", "3", "-y"]);
     assert_eq!(named(&["cluster", "add"]).stderr, "");
 }
 

@@ -12,6 +12,7 @@ use super::{NodeState, Topic};
 use crate::client::peer::{self, Door, Lane, PeerConnection, PeerError, Secret};
 use crate::client::{ClientConfig, ClientError, Connection};
 use crate::types::{BrokerId, Uuid};
+use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic as AskedTopic};
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
@@ -31,6 +32,8 @@ const REQUEST_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(2);
 /// The newest version in which topics have names alone.
 const PRODUCE_VERSION_MAX: i16 = 12;
+/// The version in which a node is asked for the topic.
+const CREATE_VERSION: i16 = 7;
 /// The version in which a node is asked for the topic's removal.
 const DELETE_VERSION: i16 = 6;
 
@@ -105,7 +108,7 @@ pub async fn all(nodes: &[Address], secret: &str, topics: &[Topic], end: Instant
     each(&lines, end, |line, _| async move { line.get().await.map(drop) }).await?;
     let Some(first) = lines.first() else { return Ok(()) };
     until(None, end, || async { registered(&*first.get().await?, nodes).await }).await?;
-    until(None, end, || create(first, nodes, secret)).await?;
+    until(None, end, || create(&first.node, nodes, secret)).await?;
     each(&lines, end, |line, partition| async move { produce(&*line.get().await?, partition).await }).await?;
     until(Some(first.node.id), end, || delete(&first.node, secret)).await?;
     make_through(first, topics, end).await
@@ -174,7 +177,8 @@ async fn registered(any: &Connection, nodes: &[Address]) -> Result<(), String> {
 }
 
 /// Partition 0 is led by the first node, 1 by the second and so on; every node has every partition and has to hold the record.
-async fn create(any: &Line, nodes: &[Address], secret: &str) -> Result<(), String> {
+/// Not as a client, for a quota may keep those from making topics.
+async fn create(any: &Address, nodes: &[Address], secret: &str) -> Result<(), String> {
     let ids: Vec<i32> = nodes.iter().map(|node| node.id.get()).collect();
     let assignment = |(partition, first): (i32, usize)| {
         let mut broker_ids = ids.clone();
@@ -191,11 +195,11 @@ async fn create(any: &Line, nodes: &[Address], secret: &str) -> Result<(), Strin
         configs: TOPIC_CONFIGS.into_iter().chain([("min.insync.replicas", all_hold_it.as_str())]).map(config).collect(),
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: REQUEST_MS, ..CreateTopicsRequest::default() };
-    let answer = any.get().await?.call(&request).await.map_err(|error| error.to_string())?;
+    let answer = ask_inside(any, secret, CREATE_VERSION, &request).await?;
     match first_code(answer.topics.iter().map(|topic| (topic.error_code, topic.error_message.clone()))) {
         // One that was left by a start that was cut off.
         Err((ErrorCode::TopicAlreadyExists, _)) => {
-            delete(&any.node, secret).await?;
+            delete(any, secret).await?;
             Err("the topic of an earlier start was there".to_owned())
         }
         done => told("CreateTopics", done),
@@ -221,12 +225,16 @@ pub async fn delete(any: &Address, secret: &str) -> Result<(), String> {
         timeout_ms: REQUEST_MS,
         ..DeleteTopicsRequest::default()
     };
-    let connection = connect_inside(&any.inside, any.id, secret, REQUEST_MAX).await.map_err(|error| error.to_string())?;
-    let answer = connection.call(DELETE_VERSION, &request).await.map_err(|error| error.to_string())?;
+    let answer = ask_inside(any, secret, DELETE_VERSION, &request).await?;
     match first_code(answer.responses.iter().map(|topic| (topic.error_code, topic.error_message.clone()))) {
         Err((ErrorCode::UnknownTopicOrPartition, _)) => Ok(()),
         done => told("DeleteTopics", done),
     }
+}
+
+async fn ask_inside<R: Request>(node: &Address, secret: &str, version: i16, request: &R) -> Result<R::Response, String> {
+    let connection = connect_inside(&node.inside, node.id, secret, REQUEST_MAX).await.map_err(|error| error.to_string())?;
+    connection.call(version, request).await.map_err(|error| error.to_string())
 }
 
 /// Makes topics; those that are there are left as they are.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, QuorumMember, Topics};
+use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, QuorumMember, TRANSACTIONS_TOPIC, Topics};
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
@@ -195,7 +195,14 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if named.as_ref().is_some_and(Vec::is_empty) {
         return report.finish();
     }
-    for (tp, done) in session.wait(session.client.admin().elect_leaders(named.as_deref(), unclean))? {
+    let elected = session.wait(session.client.admin().elect_leaders(named.as_deref(), unclean))?;
+    if unclean && elected.iter().any(|(tp, done)| done.is_ok() && tp.topic.as_str() == TRANSACTIONS_TOPIC) {
+        talk.warn(
+            "a transaction that its coordinator has forgotten would be committed with the next one of its id: \
+             klog txn hanging --longer-than 0s shows them, before producers are back",
+        );
+    }
+    for (tp, done) in elected {
         let result = match &done {
             Ok(()) => "elected",
             Err(error) if error.code() == Some(ErrorCode::ElectionNotNeeded) => "leads already",

@@ -1,6 +1,7 @@
 //! `klog cluster add` and `decommission`: nodes that come and go for good.
 
 use clap::ArgMatches;
+use klog::client::TRANSACTIONS_TOPIC;
 use klog::cluster::{Begun, Cluster, Home, Move, PortChoice};
 use klog::types::BrokerId;
 use serde_json::json;
@@ -38,6 +39,10 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let narrow = async { Ok(cluster.state().narrow_topics().await) };
         for topic in interruptible_by(&mut ends, talk, "looking at the topics", narrow).await? {
             talk.warn(format!("{topic} has too few replicas to outlive a node: klog topic replicas {topic} -r 3 gives it more"));
+            // It was made with what fewer nodes could give.
+            if topic.as_str() == TRANSACTIONS_TOPIC {
+                talk.warn(format!("after that, klog topic config set {topic} min.insync.replicas=2 has two nodes hold each commit"));
+            }
         }
         Ok((id, cluster.state().node(id).map_err(failure)?.address()))
     });
