@@ -24,7 +24,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let topic = text(matches, "topic").unwrap_or_default();
     let tps = place::partitions_of(&session, topic, flags::partitions(matches, "partitions")?.as_ref())?;
-    refuse_compacted(&session, topic)?;
+    let policy = cleanup_policy(&session, topic);
+    refuse_compacted(&policy, topic)?;
     let mut ends = Ends::read(&session, &tps)?;
     let mut targets = place::resolve(&session, edge, &ends)?;
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "start", "deleted"]);
@@ -39,11 +40,18 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false
         });
     }
-    if matches!(edge, Edge::Time(_)) && targets.iter().any(|(tp, to)| ends.of(tp).is_some_and(|(start, end)| start < end && end == *to)) {
+    if matches!(edge, Edge::Time(_)) && targets.iter().any(|(tp, to)| ends.of(tp).is_some_and(|(start, _)| start < *to)) {
         // No record reaches the time either where none has a time at all, and those may be of today.
         let first_timed = BTreeMap::from_iter(place::resolve(&session, Edge::Time(0), &ends)?);
-        targets.retain(|(tp, _)| {
-            if ends.of(tp).is_none_or(|(start, end)| start == end || first_timed.get(tp) != Some(&end)) {
+        targets.retain_mut(|(tp, to)| {
+            let Some((start, end)) = ends.of(tp).filter(|(start, _)| start < to && first_timed.get(tp) == Some(to)) else { return true };
+            // What has a time there may be their transaction's marker.
+            if *to < end {
+                // There may be none at all before it.
+                if !policy.contains("compact") {
+                    talk.warn(format!("{tp} has no record with a timestamp before offset {to}, so none is known to be older"));
+                }
+                *to = start;
                 return true;
             }
             let failure = Failure::failed("no_timestamps", format!("the records of {tp} have no timestamps, so none is known to be older"));
@@ -78,10 +86,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// Brokers refuse that too, but do not say why, nor in a dry run. Where the settings cannot be read it is left to them.
-fn refuse_compacted(session: &Session, topic: &str) -> Result<(), Failure> {
-    let entries = session.topic_settings(topic).unwrap_or_default();
-    if !entries.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")) {
+/// Nothing where the settings cannot be read.
+fn cleanup_policy(session: &Session, topic: &str) -> String {
+    let mut entries = session.topic_settings(topic).into_iter().flatten();
+    entries.find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value).unwrap_or_default()
+}
+
+/// Brokers refuse that too, but do not say why, nor in a dry run.
+fn refuse_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
+    if policy != "compact" {
         return Ok(());
     }
     let failure =
