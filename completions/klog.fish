@@ -74,7 +74,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Write
 complete -c klog -n "__fish_klog_using_subcommand serve" -s v -l verbose -d 'Explain what is done'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s h -l help -d 'Print help'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s t -l topic -d 'The topic' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -s k -l key -d 'The key of every record' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s k -l key -d 'The key of every record that has none in the input' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s K -l key-delimiter -d 'A line is key, DELIM, value' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s D -l delimiter -d 'What ends a record [default: \\n]' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s H -l header -d 'A header of every record; NAME alone is null, NAME= is empty' -r

@@ -35,7 +35,7 @@ pub const VERB: Verb = Verb {
     flags: &[
         plain("to", "TOPIC", "The topic; with -J and -f each record may name its own").live(Live::Topics),
         one("topic", "TOPIC", "The topic").short('t').live(Live::Topics),
-        one("key", "KEY", "The key of every record").short('k'),
+        one("key", "KEY", "The key of every record that has none in the input").short('k'),
         one("key-delimiter", "DELIM", "A line is key, DELIM, value").short('K'),
         one("delimiter", "DELIM", "What ends a record [default: \\n]").short('D'),
         many("header", "NAME=VALUE", "A header of every record; NAME alone is null, NAME= is empty").short('H'),

@@ -262,6 +262,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 }
             }
             if sink.is_paced() {
+                sink.check()?;
                 progress.set(read + taken as u64);
                 if sink.pace(source.stop())? {
                     fed.is_cut |= taken < bytes.len();

@@ -177,7 +177,7 @@ impl<'a> Sink<'a> {
         }
         match writer.push_blocking(&record, outcome::tag(number, partition)) {
             Ok(_) => self.outcome.hand_over(),
-            Err(PushError::NoPartition { tp, partitions_count }) if self.options.partition.is_some() => {
+            Err(PushError::NoPartition { tp, partitions_count }) if self.options.partition.is_some() && self.options.topic.is_some() => {
                 return Err(ClientError::UnknownPartition { tp, partitions_count }.into());
             }
             Err(PushError::Closed) => return Err(writer.why_closed().into()),
@@ -185,7 +185,8 @@ impl<'a> Sink<'a> {
                 if self.writers.find(&self.producer, tp) {
                     return self.hand_over(parsed, number);
                 }
-                let hint = Some(FEWER_PARTITIONS).filter(|_| !std::mem::replace(&mut self.hinted, true));
+                let hint =
+                    Some(FEWER_PARTITIONS).filter(|_| self.options.partition.is_none() && !std::mem::replace(&mut self.hinted, true));
                 self.outcome.refuse(number, topic, &record, &error.to_string(), hint);
             }
             Err(error @ (PushError::TooLarge { .. } | PushError::Full { .. })) => {
