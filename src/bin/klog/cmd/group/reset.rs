@@ -9,6 +9,7 @@ use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
+use crate::cmd::relay::is_note_of_copy;
 use crate::exit::Failure;
 use crate::flags::{parse_partitions, text, texts};
 use crate::output::Talk;
@@ -87,14 +88,18 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if !yes && super::positions(&session, group)? != committed {
         return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
     }
-    // A position that is taken over as it is keeps the epoch by which a reader sees that the log was cut below it.
+    // A position that is taken over as it is keeps what was said with it, and the epoch by which a reader sees that the log was cut below it.
     let taken = match &target {
         Target::Current => committed.clone(),
         Target::Group(other) => session.wait(session.client.admin().group_offsets(other, None))?,
         Target::Edge(_) | Target::Shift(_) | Target::File(_) => BTreeMap::new(),
     };
-    let position =
-        |tp, to| CommittedOffset { epoch: taken.get(tp).filter(|at| at.offset == to).and_then(|at| at.epoch), ..CommittedOffset::at(to) };
+    let position = |tp, to| {
+        let position = taken.get(tp).filter(|at| at.offset == to).cloned().unwrap_or_else(|| CommittedOffset::at(to));
+        // Without its note, a copy would not know the position for its own.
+        let note = committed.get(tp).map(|was| &was.metadata).filter(|note| is_note_of_copy(note));
+        CommittedOffset { metadata: note.cloned().unwrap_or(position.metadata), ..position }
+    };
     let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
     for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, None))? {
         match (outcome, plan.get(&tp)) {

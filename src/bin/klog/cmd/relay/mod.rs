@@ -521,6 +521,11 @@ pub fn target_note(topic: &TopicName, id: Option<TopicId>) -> String {
     id.map_or_else(|| topic.to_string(), |id| format!("{topic} {id}"))
 }
 
+/// Whether the metadata of a position are a [`target_note`] and the id of a source.
+pub fn is_note_of_copy(metadata: &str) -> bool {
+    metadata.split_once(SOURCE_NOTE).is_some_and(|(target, source)| target.split(' ').count() <= 2 && TopicId::parse(source).is_some())
+}
+
 /// What a run fails with that has lost its target.
 pub fn target_lost(topic: &TopicName) -> Failure {
     Failure::failed(TARGET_LOST, format!("the target '{topic}' was deleted meanwhile: one that is made again lacks what came before"))
