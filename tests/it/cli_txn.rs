@@ -436,3 +436,43 @@ fn only_open_transactions_are_listed_by_their_age() {
     drop(stdin);
     assert_eq!(ended(child).0, Some(0));
 }
+
+#[test]
+fn places_behind_an_open_transaction_are_where_they_are() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-c", "message.timestamp.after.max.ms=9000000000000000"], b"");
+    let (child, stdin) = writer(&node, "t", "open");
+    ok(&node, &["produce", "t", "--timestamp", "2100-01-01"], b"2\n3\n");
+    ok(&node, &["produce", "t", "--timestamp", "2200-01-01"], b"4\n5\n");
+    let places = ["4", "+4", "@2150-01-01"];
+    for from in places {
+        check(&node, &["consume", "t", "-g", from, "-o", from, "-e"], "");
+    }
+    for range in ["+2:+4", "@2050-01-01:@2150-01-01"] {
+        fails(
+            &klog(&node, &["consume", "t", "-o", range, "-e"], b""),
+            0,
+            &["t-0 is read up to offset 0 of 4: a transaction is open there"],
+        );
+    }
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+    until_committed(&node, "t", "a\nb\n2\n3\n4\n5\n");
+    for from in places {
+        check(&node, &["consume", "t", "-g", from, "-o", from, "-e"], "4\n5\n");
+    }
+}
+
+#[test]
+fn a_copy_goes_on_where_its_position_was_moved_to() {
+    let node = Node::start();
+    let copy = ["topic", "copy", "a", "b", "--txn", "nightly"];
+    ok(&node, &["produce", "a"], b"1\n");
+    ok(&node, &copy, b"");
+    ok(&node, &["produce", "a"], b"2\n3\n");
+    until("it has a position", LONG, || {
+        klog(&node, &["group", "reset", "nightly", "--to", "+1", "-y"], b"").status.success().then_some(())
+    });
+    ok(&node, &copy, b"");
+    until_committed(&node, "b", "1\n3\n");
+}

@@ -15,6 +15,7 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 
+use crate::cli_records::klog;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
@@ -171,6 +172,18 @@ fn records_and_offsets_count_together_also_over_a_restart() {
     until("the records are over", LONG, || (stable_end(&mut conn) == 5).then_some(()));
     assert_eq!(produce(&mut conn, 12, &by, 1), ErrorCode::InvalidProducerEpoch);
     assert_eq!(stage(&mut conn, 5, &by, 10), ErrorCode::InvalidProducerEpoch);
+}
+
+#[test]
+fn a_member_with_a_timeout_does_not_wait_for_ever_for_positions_that_a_transaction_holds() {
+    let node = Node::start();
+    let mut conn = connect(&node);
+    let by = init(&mut conn);
+    assert_eq!(stage(&mut conn, 5, &by, 5), ErrorCode::None);
+    let output = klog(&node, &["consume", TOPIC, "-g", GROUP, "--timeout", "1s", "-X", "default.api.timeout.ms=7000"], b"");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("has not told its positions yet") && stderr.contains("UNSTABLE_OFFSET_COMMIT"), "{stderr}");
+    assert_eq!(output.status.code(), Some(1));
 }
 
 /// The coordinator keeps the last epoch for the marker that fences. Who gets there by a timeout must go on, by what the disk says alone.

@@ -263,6 +263,7 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
             "its members go by another protocol, as those of Kafka Streams and Connect do (klog group list shows it): -g names another group",
         ),
         (ErrorCode::TransactionalIdNotFound, "klog txn list shows what there is"),
+        (ErrorCode::UnstableOffsetCommit, "a transaction that is open is about to move the group's positions: klog txn list shows it"),
         (ErrorCode::UnreleasedInstanceId, "the member that has it must leave first: klog group kick puts it out"),
         (ErrorCode::GroupIdNotFound, "klog group list shows what there is"),
         (ErrorCode::GroupSubscribedToTopic, "its members have to stop first"),

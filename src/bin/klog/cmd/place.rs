@@ -80,16 +80,24 @@ impl Ends {
         self.failed.pop().map_or(Ok(self), |(_, error)| Err(error))
     }
 
-    /// Says where a copy up to these ends leaves out records that were `written` before they were asked for.
-    pub fn tell_held_back(&self, written: &Ends, talk: Talk) {
-        for (tp, (_, end)) in &self.known {
-            if let Some((_, last)) = written.of(tp).filter(|(_, last)| end < last) {
-                talk.warn(format!(
-                    "{tp} is copied up to offset {end} of {last}: a transaction is open there (klog txn producers {})",
-                    tp.topic
-                ));
+    /// Whether one of these ends lies before records that were `written` before they were asked for.
+    pub fn holds_back(&self, written: &Ends) -> bool {
+        written.lasts().any(|(tp, last)| self.of(&tp).is_some_and(|(_, end)| end < last))
+    }
+
+    /// Says where these ends leave out records that are `wanted`, and were written before they were asked for; `done` is what becomes of the others.
+    pub fn tell_held_back(&self, wanted: impl IntoIterator<Item = (TopicPartition, Offset)>, done: &str, talk: Talk) {
+        for (tp, last) in wanted {
+            if let Some((_, end)) = self.of(&tp).filter(|(_, end)| *end < last) {
+                let who = format!("klog txn producers {}", tp.topic);
+                talk.warn(format!("{tp} is {done} up to offset {end} of {last}: a transaction is open there ({who})"));
             }
         }
+    }
+
+    /// The end of each partition.
+    pub fn lasts(&self) -> impl Iterator<Item = (TopicPartition, Offset)> {
+        self.known.iter().map(|(tp, (_, end))| (tp.clone(), *end))
     }
 
     /// Start and end of a partition.

@@ -85,9 +85,11 @@ pub fn failure(error: ClusterError) -> Failure {
             failed("too_few_nodes").hint(format!("klog cluster add adds a node, klog topic delete {} removes the topic", tp.topic))
         }
         ClusterError::NoTopics { .. } => failed("topics_not_made"),
-        ClusterError::ReplicaDown { id, is, .. } | ClusterError::SourceDown { id, is, .. } => {
-            failed("replica_down").hint(way_back(id, is).unwrap_or_default())
+        ClusterError::ReplicaDown { ref tp, id, is } => {
+            let without = format!("klog topic replicas {} -r N --on IDS does without node {id}", tp.topic);
+            failed("replica_down").hint(way_back(id, is).into_iter().chain([without]).collect::<Vec<_>>().join("; "))
         }
+        ClusterError::SourceDown { id, is, .. } => failed("replica_down").hint(way_back(id, is).unwrap_or_default()),
         ClusterError::NotMoved { id, .. } => {
             failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
         }

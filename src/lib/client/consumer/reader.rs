@@ -700,7 +700,11 @@ async fn find(client: &Client, board: &Board, patience: Duration, sought: Vec<(T
         };
         listed.insert(tp, (token, spec));
     }
-    list(&Admin::new(client.clone(), patience), board.config.isolation, listed, &mut found).await;
+    let admin = Admin::new(client.clone(), patience);
+    let by_time = listed.extract_if(.., |_, (_, spec)| matches!(spec, OffsetSpec::AtTime(_))).collect();
+    // The first record that is young enough may lie behind a transaction that is open, and older ones with it.
+    list(&admin, Isolation::ReadUncommitted, by_time, &mut found).await;
+    list(&admin, board.config.isolation, listed, &mut found).await;
     found
 }
 

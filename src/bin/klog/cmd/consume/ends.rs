@@ -10,6 +10,7 @@ use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 use super::options::Options;
 use super::{first_edge, partitions};
 use crate::cmd::place::{self, Ends};
+use crate::output::Talk;
 use crate::session::Session;
 use crate::text::offsets::Edge;
 
@@ -47,17 +48,25 @@ pub struct Plan {
 
 impl Plan {
     /// Asks where partitions begin and end, as far as the flags make it matter.
-    pub fn new(session: &Session, options: &Options, topics: &[TopicName]) -> anyhow::Result<Plan> {
+    pub fn new(session: &Session, options: &Options, topics: &[TopicName], talk: Talk) -> anyhow::Result<Plan> {
         let tps = partitions(session, options, topics)?;
         let in_group = options.group.is_some();
         let config = &session.client.config().consumer;
         let from = first_edge(options.range, config.offset_reset, in_group);
         let isolation: Isolation = config.isolation;
-        let mut unplaced = BTreeMap::new();
+        let (mut unplaced, mut written) = (BTreeMap::new(), Ends::default());
         let ends = match (options.range.to, from) {
             (None, Edge::Start | Edge::End | Edge::Time(_) | Edge::Stored) => None,
             (Some(_), _) | (None, Edge::At(_) | Edge::AfterStart(_) | Edge::BeforeEnd(_)) => {
-                let mut ends = Ends::read_as(session, &tps, isolation)?;
+                let mut ends;
+                if isolation == Isolation::ReadCommitted && (is_fixed(from) || options.range.to.is_some_and(is_fixed)) {
+                    // First, so that it is ahead only by what open transactions hold back. Nobody waits for a leader twice.
+                    written = Ends::read(session, &tps)?;
+                    ends = Ends::read_as(session, &written.partitions().cloned().collect::<Vec<_>>(), isolation)?;
+                    ends.failed.append(&mut written.failed);
+                } else {
+                    ends = Ends::read_as(session, &tps, isolation)?;
+                }
                 match options.range.to {
                     // Whoever follows waits for them.
                     None if !in_group => unplaced.extend(ends.failed.drain(..).map(|(tp, _)| (tp, from))),
@@ -76,16 +85,14 @@ impl Plan {
         // Where there is no partition up to an end, a group has nothing to give that would be read.
         let known = !in_group || (tps.is_empty() && options.range.to.is_some());
         let mut plan = Plan { known, in_group, otherwise: Some(otherwise(from)), unplaced, ..Plan::default() };
-        let written = ends.as_ref().map(|ends| written_behind(session, from, ends)).transpose()?.unwrap_or_default();
         for tp in &tps {
-            let resolved = || {
-                let (start, end) = written.of(tp).or(ends.as_ref()?.of(tp))?;
-                inside(from, start, end).map(Position::At)
-            };
-            let position = match from {
+            let last = written.of(tp).filter(|_| is_fixed(from)).map_or(Offset::ZERO, |(_, last)| last);
+            let position = match (from, ends.as_ref().and_then(|ends| ends.of(tp)).map(|(start, end)| (start, end.max(last)))) {
                 _ if plan.unplaced.contains_key(tp) => None,
-                Edge::At(_) => resolved().or_else(|| simple(from)),
-                _ => simple(from).or_else(resolved),
+                (Edge::At(_) | Edge::AfterStart(_) | Edge::BeforeEnd(_), Some((start, end))) => inside(from, start, end).map(Position::At),
+                // It is done before the consumer has found its place there, and a group has to know where reading began.
+                (Edge::Start | Edge::End | Edge::Time(_), Some((_, Offset::ZERO))) => Some(Position::At(Offset::ZERO)),
+                _ => simple(from),
             };
             let position = position.unwrap_or(Position::Earliest);
             plan.from.insert(tp.clone(), position);
@@ -97,6 +104,9 @@ impl Plan {
             }
             if let Some(to) = options.range.to {
                 plan.pin(session, options, from, to, &ends)?;
+                if is_fixed(to) && !plan.awaits_ends && ends.holds_back(&written) {
+                    ends.tell_held_back(place::resolve(session, to, &written)?, "read", talk);
+                }
             }
         }
         plan.as_of = session.client.cluster();
@@ -292,11 +302,9 @@ impl Plan {
     }
 }
 
-/// The ends of the partitions in which an offset lies beyond what can be read now. It may be there all the same, behind a transaction that is open.
-fn written_behind(session: &Session, from: Edge, ends: &Ends) -> Result<Ends, ClientError> {
-    let is_beyond = |tp: &&TopicPartition| ends.of(tp).is_some_and(|(start, end)| Some(end) < place::within(from, start, end));
-    let beyond: Vec<TopicPartition> = ends.partitions().filter(is_beyond).cloned().collect();
-    if beyond.is_empty() { Ok(Ends::default()) } else { Ends::read(session, &beyond) }
+/// Whether a place does not depend on where a reader sees the log end. It may lie behind a transaction that is open.
+fn is_fixed(edge: Edge) -> bool {
+    matches!(edge, Edge::At(_) | Edge::AfterStart(_) | Edge::Time(_))
 }
 
 /// An offset that the partition has, or its end. Others would be read from wherever `auto.offset.reset` says.

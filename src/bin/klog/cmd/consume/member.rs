@@ -1,6 +1,7 @@
 //! Reading as a member of a group: what it gives and takes away, and how far it is told that we are. Must never know what a record holds.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, CommittedOffset, Isolation, OffsetSpec, Position, Topics};
@@ -9,7 +10,7 @@ use regex::Regex;
 
 use super::ends::Plan;
 use super::options::Options;
-use super::{POLL, Reading};
+use super::{POLL, Reading, TOLD_AFTER};
 use crate::advice::word;
 use crate::exit::{self, Failure};
 
@@ -31,8 +32,37 @@ impl Reading<'_> {
         (self.consumer.client().config().api_timeout <= lasts).then_some(error)
     }
 
+    /// The group's positions. They are waited for as long as any answer, and asked for again while there is `patience`.
+    async fn committed(
+        &self,
+        tps: &[TopicPartition],
+        patience: Duration,
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+        let began = Instant::now();
+        let mut asked = pin!(async {
+            loop {
+                match self.consumer.committed(tps).await {
+                    Err(error) if error.is_retriable() && began.elapsed() < patience => {
+                        self.talk.explain(format!("positions are not known yet: {error}"))
+                    }
+                    asked => return asked,
+                }
+            }
+        });
+        if let Ok(committed) = tokio::time::timeout(TOLD_AFTER, &mut asked).await {
+            return committed;
+        }
+        self.talk.note("the group has not told its positions yet: a transaction that is open may hold them (klog txn list)");
+        asked.await
+    }
+
     /// In a group: where nothing was committed, reading begins as `-o` says.
-    pub(super) async fn assigned(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) async fn assigned(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        plan: &mut Plan,
+        patience: Duration,
+    ) -> anyhow::Result<()> {
         let cluster = self.consumer.client().cluster();
         let (remade, tps): (Vec<_>, Vec<_>) =
             partitions.iter().cloned().partition(|tp| plan.has_end() && plan.is_remade(&cluster, &tp.topic));
@@ -43,12 +73,7 @@ impl Reading<'_> {
             }
         }
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
-        let committed = loop {
-            match self.consumer.committed(&tps).await {
-                Err(error) if error.is_retriable() && !plan.has_end() => self.talk.explain(format!("positions are not known yet: {error}")),
-                asked => break asked?,
-            }
-        };
+        let committed = self.committed(&tps, patience).await?;
         self.find_beyond(&committed, plan).await?;
         self.tell_remade(tps.iter().filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)));
         for tp in &tps {

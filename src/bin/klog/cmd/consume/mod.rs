@@ -69,7 +69,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topics = topics(&session, &options, &wanted, talk)?;
     let mut plan = match options.tail {
         Some(_) => Plan::default(),
-        None => Plan::new(&session, &options, &topics)?,
+        None => Plan::new(&session, &options, &topics, talk)?,
     };
     let failed = !plan.failed.is_empty();
     plan.failed.iter().for_each(tell);
@@ -266,7 +266,7 @@ impl Reading<'_> {
                 Some(event) => {
                     idle = false;
                     let is_backlog = matches!(&event, Event::Records(fetched) if self.is_backlog(fetched));
-                    full = self.on_event(event, options.count, plan).await?;
+                    full = self.on_event(event, options, plan).await?;
                     if is_backlog {
                         last_record = Instant::now();
                     }
@@ -325,7 +325,7 @@ impl Reading<'_> {
         if self.failed { Ended::Failed } else { Ended::Done }
     }
 
-    async fn on_event(&mut self, event: Event, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
+    async fn on_event(&mut self, event: Event, options: &Options, plan: &mut Plan) -> anyhow::Result<bool> {
         if let Event::Records(fetched) = &event {
             if self.ours.contains(fetched.tp()) {
                 self.out.began(fetched.tp(), fetched.from_offset());
@@ -343,9 +343,12 @@ impl Reading<'_> {
             }
         }
         match event {
-            Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, count, plan),
-            Event::Records(fetched) => return self.print(&fetched, count, plan),
-            Event::Assigned(partitions) => self.stop.clone().unless_asked(self.assigned(&partitions, plan)).await.unwrap_or(Ok(()))?,
+            Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, options.count, plan),
+            Event::Records(fetched) => return self.print(&fetched, options.count, plan),
+            Event::Assigned(partitions) => {
+                let patience = if plan.has_end() { Duration::ZERO } else { options.timeout.unwrap_or(Duration::MAX) };
+                self.stop.clone().unless_asked(self.assigned(&partitions, plan, patience)).await.unwrap_or(Ok(()))?;
+            }
             Event::Revoked(partitions) => {
                 self.hand_over(Until::Taken)?;
                 let positions = self.positions();

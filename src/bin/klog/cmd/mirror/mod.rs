@@ -245,7 +245,7 @@ impl Mirror {
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let written = if follow { Ends::default() } else { Ends::read(&self.from, &tps)? };
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
-        ends.tell_held_back(&written, self.talk);
+        ends.tell_held_back(written.lasts(), "copied", self.talk);
         let mut positions = Vec::new();
         for (tp, error) in std::mem::take(&mut ends.failed) {
             if is_gone(&error) {

@@ -133,7 +133,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let isolation: Isolation = session.client.config().consumer.isolation;
     let ends = Ends::read_as(&session, &tps, isolation)?.whole()?;
-    ends.tell_held_back(&written, talk);
+    ends.tell_held_back(written.lasts(), "copied", talk);
     for (tp, committed) in &before {
         let Some((start, end)) = ends.of(tp) else { continue };
         // It is no topic that was made anew: the positions of that are not among these.
