@@ -645,6 +645,21 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     for rack in [format!("r{leading}"), "another".to_owned(), String::new()] {
         assert_eq!(fetch_in_rack(&nodes, leading, &rack).await, (there, -1), "in rack {rack}");
     }
+    // Who is sent on gets nothing that counts against no limit, however often it names the partition.
+    let aborted_count = async |rack: &str| {
+        let answer = nodes.ask(leading, 12, &k01::FetchRequest { rack_id: rack.to_owned(), isolation_level: 1, ..fetch_at(1, 0) }).await;
+        answer.responses[0].partitions[0].aborted_transactions.as_ref().map_or(0, Vec::len)
+    };
+    let (place, address) = (Place::new(), nodes.server(leading).address());
+    std::fs::write(place.path("broken"), "{\"value\":\"x\"}\nno json\n").unwrap();
+    let abort = format!("produce {TOPIC} -b {address} -J --txn x --rate 10 -l {}", place.path("broken").display());
+    let began = std::time::Instant::now();
+    // Its first record may not have left by then.
+    while aborted_count("").await == 0 {
+        assert!(began.elapsed() < LONG);
+        tokio::task::block_in_place(|| place.words(&abort).bad(1, &["was aborted"]));
+    }
+    assert_eq!(aborted_count(&format!("r{near}")).await, 0);
     nodes.stop_all().await;
 }
 

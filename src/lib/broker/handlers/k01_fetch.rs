@@ -147,15 +147,14 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     };
     let broker_max = cx.node.settings().fetch_bytes_max;
     let broker_max = cx.node.quotas.fetch_bytes_max(cx).map_or(broker_max, |quota| quota.min(broker_max));
-    let is_over_quota = cx.node.quotas.has_read_too_much(cx, now);
-    let bytes_max = if is_over_quota { 0 } else { usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max) };
-    let fetch = Fetch {
+    let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
+    let mut fetch = Fetch {
         cx: Arc::clone(cx),
         version,
         context,
         bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
         bytes_max,
-        is_over_quota,
+        is_over_quota: false,
         isolation,
         loads_count: 0,
         by,
@@ -168,6 +167,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, mut request: FetchRequest) -> Step
     }
     let table = cx.node.partitions.table();
     fetch.watch_each(&table);
+    fetch.heed_quota();
     let tried = fetch.attempt(&table);
     let waits = 0 < request.max_wait_ms && tried.hopeful && !tried.urgent && tried.bytes_len < fetch.bytes_min;
     if !waits && tried.on_disk.is_empty() {
@@ -259,6 +259,13 @@ impl Fetch {
         }
     }
 
+    /// A client that has read too much gets no records, and is told at once. While one fetch of it waits, others may use its quota up.
+    fn heed_quota(&mut self) {
+        if self.cx.node.quotas.has_read_too_much(&self.cx, self.cx.node.clock().tick()) {
+            (self.is_over_quota, self.bytes_min, self.bytes_max) = (true, 0, 0);
+        }
+    }
+
     /// Looks at every partition once, in order, within the limits.
     fn attempt(&self, table: &Table) -> Tried {
         let wanted = &self.context.wanted;
@@ -285,7 +292,10 @@ impl Fetch {
                     }
                     match self.attempt_read(partition, ask, &mut tried) {
                         Ok(got) => match self.nearer(partition, asked.fetch_offset) {
-                            Some(nearer) => Part::Nearer(Box::new(got), nearer),
+                            // It counts against no limit, so it holds nothing that grows.
+                            Some(nearer) => {
+                                Part::Nearer(Box::new(ReadGot { slice: None, aborted: got.aborted.map(|_| Vec::new()), ..got }), nearer)
+                            }
                             None => Part::Got(Box::new(got)),
                         },
                         Err(error) => Part::Refused(error),
@@ -408,6 +418,7 @@ impl Fetch {
         loop {
             let FetchContext { round, wanted, .. } = &mut self.context;
             let may_wait = round.as_mut().is_none_or(|round| cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, wanted)));
+            self.heed_quota();
             // Watching began before this look, so nothing that comes after it is missed.
             let tried = self.attempt(&self.cx.node.partitions.table());
             if !tried.on_disk.is_empty() {
@@ -490,7 +501,7 @@ fn partition_answer(version: i16, index: i32, part: Part, records_of: &mut impl 
         Part::Refused(error) => return refused_partition(version, index, &error),
         Part::Got(got) => got,
         Part::Nearer(got, nearer) => {
-            let answer = partition_answer(version, index, Part::Got(Box::new(ReadGot { slice: None, ..*got })), records_of);
+            let answer = partition_answer(version, index, Part::Got(got), records_of);
             return ResponsePartition { preferred_read_replica: nearer.get(), ..answer };
         }
     };
