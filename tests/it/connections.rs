@@ -15,6 +15,7 @@ use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::cli_records::ok;
 use crate::raw::Raw;
+use crate::replication::batch;
 use crate::support::{LONG, Node, until};
 
 /// A fetch that waits for records at the end of an empty partition, for so long.
@@ -300,4 +301,51 @@ fn the_operator_is_told_once_why_clients_are_sent_away() {
         let _open = [Raw::connect(node.address()).unwrap(), Raw::connect(node.address()).unwrap()];
         until(told, LONG, || node.stderr().contains(told).then_some(()));
     }
+}
+
+#[test]
+fn what_came_before_an_overlong_frame_is_answered() {
+    let node = Node::start();
+    let mut client = Raw::connect(node.address()).unwrap();
+    client.send_bytes(&[&padded_request(100)[..], &i32::MAX.to_be_bytes()].concat()).unwrap();
+    assert!(client.read_frame().unwrap().is_some());
+    assert_eq!(client.read_frame().unwrap(), None);
+}
+
+#[test]
+fn fetches_that_wait_share_their_quota() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::open_with(folder.path(), &[], ("TOKIO_WORKER_THREADS", "2"));
+    make_quiet_topic(&node);
+    ok(&node, &["quota", "set", "--client-id", "by hand", "consumer_byte_rate=500"], b"");
+    let mut clients = [(); 20].map(|()| Raw::connect(node.address()).unwrap());
+    clients.iter_mut().for_each(|client| _ = client.send(4, &waiting_fetch(i32::MAX)).unwrap());
+    ok(&node, &["produce", "quiet"], &[b'x'; 50_000]);
+    let is_served = |client: &mut Raw| {
+        let (_, answer) = client.read::<FetchRequest>(4).unwrap().unwrap();
+        answer.responses[0].partitions[0].records.bytes().is_some_and(|records| !records.is_empty())
+    };
+    let served_count = clients.iter_mut().map(is_served).filter(|is_served| *is_served).count();
+    // Each thread may be answering one.
+    assert!(served_count <= 2, "{served_count}");
+}
+
+#[test]
+fn a_client_that_has_to_pause_keeps_no_memory_from_others() {
+    let node = Node::start_with(&["--set", "queued.max.request.bytes=300000"]);
+    // Its answers wait for the disk, and the next request is begun meanwhile.
+    ok(&node, &["topic", "create", "quiet", "-c", "flush.messages=1"], b"");
+    ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=100"], b"");
+    let mut paused = Raw::connect(node.address()).unwrap();
+    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(batch(&["x".repeat(50_000)])) }];
+    let topic_data = vec![RequestTopicData { name: "quiet".to_owned(), partition_data, ..RequestTopicData::default() }];
+    let first = paused.frames(8, &[ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() }]).0;
+    let next = padded_request(300_000);
+    paused.send_bytes(&[&first, &next[..100]].concat()).unwrap();
+    assert!(0 < paused.read::<ProduceRequest>(8).unwrap().unwrap().1.throttle_time_ms);
+    let _paused = thread::spawn(move || (paused.send_bytes(&next[100..]), paused));
+    let mut other = Raw::connect(node.address()).unwrap();
+    other.set_answer_max(LONG / 2);
+    other.send_bytes(&padded_request(300_000)).unwrap();
+    assert!(other.read_frame().unwrap().is_some());
 }

@@ -77,6 +77,12 @@ impl Raw {
 
     /// Sends requests in one write and returns their correlation ids.
     pub fn send_together<R: Request>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<i32>> {
+        let (bytes, ids) = self.frames(version, requests);
+        self.send_bytes(&bytes).map(|()| ids)
+    }
+
+    /// The next requests as they travel, and their correlation ids.
+    pub fn frames<R: Request>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
         let (mut bytes, mut ids) = (Vec::new(), Vec::new());
         for request in requests {
             self.correlation_id += 1;
@@ -87,8 +93,7 @@ impl Raw {
             bytes.extend_from_slice(&i32::try_from(frame.len()).unwrap().to_be_bytes());
             bytes.extend_from_slice(&frame);
         }
-        self.stream.write_all(&bytes)?;
-        Ok(ids)
+        (bytes, ids)
     }
 
     /// The answer to the oldest request that has none yet; `None` where the other side has closed.

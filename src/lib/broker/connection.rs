@@ -224,8 +224,12 @@ async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
 impl Connection {
     async fn run(&mut self) -> Result<(), End> {
         loop {
-            while let Some(frame) = self.next_frame()? {
-                if let Err(end) = self.answer(frame).await {
+            while let Some(frame) = self.next_frame().transpose() {
+                let answered = match frame {
+                    Ok(frame) => self.answer(frame).await,
+                    Err(end) => self.answer_all_but(0).await.and(Err(end)),
+                };
+                if let Err(end) = answered {
                     if matches!(end, End::Refused) {
                         // What was asked before the bad request is still answered.
                         self.flush().await?;
@@ -284,7 +288,8 @@ impl Connection {
 
     /// Where the client was told to pause, nothing more is read of it until that is over (KIP-219). What it asked before is answered first.
     async fn keep_pause(&mut self) -> Result<(), End> {
-        let ms = self.outbox.take_throttle_ms();
+        // Others wait for the memory of a frame that is half read: the pause comes after that one.
+        let ms = if self.share.is_some() { 0 } else { self.outbox.take_throttle_ms() };
         if ms == 0 {
             return Ok(());
         }

@@ -137,7 +137,8 @@ impl Line {
                     received += taken;
                 }
                 Err(error) if is_full(&error) => match tls.read_tls(&mut Raw(&self.socket)) {
-                    Err(error) if is_full(&error) && 0 < received => break,
+                    // What came before a reset counts, as without TLS; the next read finds the end.
+                    Err(_) if 0 < received => break,
                     read => {
                         self.has_more = false;
                         read?;
