@@ -17,6 +17,7 @@ mod cli_log;
 mod cli_lost;
 mod cli_member;
 mod cli_mirror;
+mod cli_mirror_groups;
 mod cli_old;
 mod cli_pages;
 mod cli_partial;

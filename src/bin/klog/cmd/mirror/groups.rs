@@ -90,17 +90,25 @@ impl Mirror {
         let there = admin.group_offsets(group, Some(&tps)).await.with_context(|| format!("group {group} in the target"))?;
         let mut offsets = Vec::new();
         for (tp, committed) in committed {
-            let (Some((at, trail)), Some((_, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
+            let (Some((at, trail)), Some((start, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
             // What it has read there already would come to it again. A position that no record can have is not one of its own.
             let there = there.get(&tp).filter(|there| there.offset <= end);
             let is_behind = |offset| there.is_some_and(|there| offset < there.offset);
             let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
-            // What the group has read and we have not mirrored yet is for the next time.
-            match trail.translate(committed.offset.min(*at), end) {
+            // What the group has read and we have not mirrored yet is for the next time. What others wrote to the target since, it has not read.
+            match trail.translate(committed.offset.min(*at), trail.end_min().clamp(start, end)) {
                 Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
                 Some(offset) if is_there(offset) => {}
                 Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
-                None if there.is_some() => self.talk.explain(self.too_old(group, &tp, committed.offset).message),
+                // It may have been moved there by an earlier run, and have read on in the source or not.
+                None if let Some(there) = there => {
+                    let message = self.too_old(group, &tp, committed.offset).message;
+                    if trail.reaches_back_to(there.offset) || !self.left_behind.borrow_mut().insert(group.to_owned()) {
+                        self.talk.explain(message);
+                    } else {
+                        self.talk.warn(format!("{message}; it stays at {} there, and may get records again", there.offset));
+                    }
+                }
                 None => self.miss(Missing::Group(group.to_owned()), self.too_old(group, &tp, committed.offset)),
             }
         }

@@ -24,7 +24,7 @@ use serde_json::json;
 
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, target_lost};
+use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, is_note_of_copy, target_lost};
 use super::topic;
 use crate::advice::word;
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -76,7 +76,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if open {
         topic::tell_unfound(&source, &patterns(&texts(matches, "topic"))?, matches.get_flag("follow"), talk)?;
     }
-    text(matches, "name").map_or(Ok(()), |name| place::refuse_group_of_readers(&from, name, "--name"))?;
+    let is_of_copy = |tp: &TopicPartition, note: &str| is_note_of_copy(note) && topics.iter().any(|topic| topic.name == tp.topic);
+    text(matches, "name").map_or(Ok(()), |name| place::refuse_group_of_others(&from, name, "--name", is_of_copy))?;
     // Positions say how far one target is: another one has records of its own, or none.
     let name = || target.id.as_ref().map_or_else(|| GROUP.to_owned(), |id| format!("{GROUP}-{id}"));
     let mirror = Mirror {
@@ -92,6 +93,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         had_records: RefCell::default(),
         refused: RefCell::default(),
         active: RefCell::default(),
+        left_behind: RefCell::default(),
         unfitting: RefCell::default(),
         unknown_settings: RefCell::default(),
         talk,
@@ -165,6 +167,8 @@ struct Mirror {
     had_records: RefCell<BTreeMap<TopicName, bool>>,
     /// What the target does not get, and why.
     refused: RefCell<BTreeMap<Missing, Failure>>,
+    /// Groups that stay where they are in the target, which may be too far back; each told once.
+    left_behind: RefCell<BTreeSet<String>>,
     /// Groups that have members in the target, each told once.
     active: RefCell<BTreeSet<String>>,
     /// Patterns that no group has matched, each told once.

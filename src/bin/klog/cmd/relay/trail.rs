@@ -74,6 +74,11 @@ impl Trail {
         self.last.map_or(Offset::ZERO, |(_, target)| target.next())
     }
 
+    /// Whether an offset of the target lies on what is remembered of the way, or behind it.
+    pub fn reaches_back_to(&self, target: Offset) -> bool {
+        self.points.front().is_some_and(|(_, first)| *first <= target)
+    }
+
     /// The offset in the source behind the newest record.
     pub fn source_end(&self) -> Option<Offset> {
         self.last.map(|(source, _)| source.next())

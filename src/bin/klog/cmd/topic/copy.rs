@@ -12,6 +12,7 @@ use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
+use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, TARGET_LOST, source_cut, target_lost, target_note};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
@@ -53,7 +54,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
     let txn = transactional_id(matches)?;
-    txn.map_or(Ok(()), |id| place::refuse_group_of_readers(&session, id, "--txn"))?;
+    let is_of_mirror = |tp: &TopicPartition, note: &str| tp.topic == from && Trail::decode(note) != Trail::cut();
+    txn.map_or(Ok(()), |id| place::refuse_group_of_others(&session, id, "--txn", is_of_mirror))?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let noted = noted_by(&session, earlier)?;

@@ -1,0 +1,52 @@
+//! The positions that `klog mirror` keeps and moves, where others write and commit too. Through the real binary, between two real nodes.
+
+use crate::cli_records::{check, klog, lines, ok};
+use crate::support::{LONG, Node, until};
+
+/// Writers move to the target first, and a last run brings the groups.
+#[test]
+fn a_group_is_not_moved_past_what_only_the_target_has() {
+    let (from, to) = (Node::start(), Node::start());
+    let mirror = ["mirror", from.address(), to.address(), "--groups", "g"];
+    ok(&from, &["topic", "create", "empty"], b"");
+    // A marker ends it.
+    ok(&from, &["produce", "marked", "--txn", "p"], b"old\n");
+    until("it is committed", LONG, || (ok(&from, &["consume", "marked", "-e"], b"") == b"old\n").then_some(()));
+    check(&from, &["consume", "empty", "marked", "-g", "g", "-e"], "old\n");
+    ok(&from, &mirror, b"");
+    for topic in ["empty", "marked"] {
+        ok(&to, &["produce", topic], b"1\n2\n");
+    }
+    ok(&from, &mirror, b"");
+    for topic in ["empty", "marked"] {
+        check(&to, &["consume", topic, "-g", "g", "-e"], "1\n2\n");
+    }
+}
+
+#[test]
+fn a_group_that_stays_too_far_back_is_told_of() {
+    let (from, to) = (Node::start(), Node::start());
+    // More steps than a commit has room for.
+    ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=700).as_bytes());
+    let mirrored_at = |position| {
+        ok(&from, &["group", "reset", "g", "-t", "t", "--to", position, "-y"], b"");
+        String::from_utf8(klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr).unwrap()
+    };
+    assert!(!mirrored_at("20").contains("too long ago"));
+    let told = mirrored_at("40");
+    assert!(told.contains("it stays at 10 there"), "{told}");
+}
+
+#[test]
+fn a_mirror_and_a_copy_do_not_share_their_positions() {
+    let (from, to) = (Node::start(), Node::start());
+    let mirror = |name| vec!["mirror", from.address(), to.address(), "-t", "t", "--name", name];
+    let copy = |id| vec!["topic", "copy", "t", id, "--txn", id];
+    ok(&from, &["produce", "t"], b"1\n");
+    for (first, second, name) in [(mirror("a"), copy("a"), "a"), (copy("b"), mirror("b"), "b")] {
+        ok(&from, &first, b"");
+        until("it has a position", LONG, || klog(&from, &["group", "export", name], b"").stdout.contains(&b',').then_some(()));
+        let output = klog(&from, &second, b"");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("positions of the copy or mirror of that name"), "{output:?}");
+    }
+}
