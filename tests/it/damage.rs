@@ -493,6 +493,22 @@ fn a_damaged_marker_takes_only_what_was_aborted_along() {
     }
 }
 
+/// What it has in earlier ones would be taken for committed.
+#[test]
+fn one_segment_is_not_repaired_where_its_lost_marker_ends_records_of_another() {
+    let data = with_transactions();
+    let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(3)).unwrap());
+    fs::write(data.file(0, "log"), &log[..at]).unwrap();
+    fs::write(data.file(3, "log"), &log[at..]).unwrap();
+    fs::rename(data.file(0, "txnindex"), data.file(3, "txnindex")).unwrap();
+    write_at(&data.file(3, "log"), 30, b"???");
+    let mut repair = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    let output = repair.args(["log", "repair", "-y"]).arg(data.file(3, "log")).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("repair all of"), "{output:?}");
+    data.repair();
+    keys_are(&data.start(&[]), "0", "ac");
+}
+
 #[test]
 fn a_repair_that_ended_before_it_forgot_a_lost_marker_hides_nothing_that_was_committed() {
     let data = with_transactions();

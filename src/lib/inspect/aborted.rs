@@ -13,7 +13,8 @@ use crate::wire::records::{BatchHeader, ControlType};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aborted {
     producer_id: i64,
-    first: i64,
+    /// The offset of its first record.
+    pub first: i64,
     /// The offset of its marker.
     pub marker: i64,
 }

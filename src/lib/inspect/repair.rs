@@ -47,6 +47,17 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     let (mut done, mut left) = (Vec::new(), Vec::new());
     let mut indexes: Vec<PathBuf> = Vec::new();
     let unmarked = unmarked(partition)?;
+    let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
+    let start = start_of(partition);
+    if unmarked.iter().any(|aborted| Some(aborted.first) < start)
+        && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
+    {
+        let why = format!(
+            "an aborted transaction has lost its marker, and has records in earlier segments: repair all of {}",
+            partition.folder.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
     for (at, segment) in partition.segments.iter().enumerate() {
         let (mut good, mut bad): (Vec<Range>, Vec<Range>) = (Vec::new(), Vec::new());
         scan_before(&segment.path, partition.segments.get(at + 1).map(|next| next.base), |piece| match piece {
