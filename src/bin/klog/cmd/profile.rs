@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::advice::word;
 use crate::client_file::{BROKERS, ClientFile, oauth_module, replaces};
-use crate::exit::Failure;
+use crate::exit::{self, Failure};
 use crate::flags::{in_kafkas_words, setting, text, texts};
 use crate::output::Talk;
 use crate::profiles::Profiles;
@@ -68,8 +68,6 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
         properties.extend((key != BROKERS).then(|| (key.to_owned(), value)));
     }
-    // Verbs set them by the alphabet, so acks come first.
-    properties.iter().rfind(|(key, _)| key == session::IDEMPOTENCE).map_or(Ok(()), |(key, wanted)| probe.set(key, wanted))?;
     probe.security.check_files()?;
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);
@@ -87,6 +85,10 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         profile.properties = given.leaves(profile, talk);
         properties.into_iter().for_each(|(key, value)| keep(&mut profile.properties, key, value));
+        // In the order in which verbs set them; one may be from before.
+        for (key, value) in ["acks", session::IDEMPOTENCE].into_iter().filter_map(|key| profile.properties.get_key_value(key)) {
+            probe.set(key, value).map_err(|error| exit::explain(&error.into()))?;
+        }
         Ok(())
     })?;
     if given.has_variables {
