@@ -591,6 +591,17 @@ fn a_quota_of_clients_keeps_no_node_from_starting() {
 }
 
 #[test]
+fn access_rules_keep_no_node_from_starting_and_none_goes_with_what_they_hide() {
+    let place = Place::new();
+    place.cluster("up -d --port auto --set authorizer.class.name=StandardAuthorizer --set allow.everyone.if.no.acl.found=true").good();
+    place.words("topic create secret --assign 3").good();
+    place.klog(&["acl", "add", "read", "--user", "alice", "-t", "*"]).good();
+    place.cluster("kill 2").good();
+    place.ended("start 2").good();
+    place.ended("decommission 3 -y").bad(1, &["node 3 has replicas of topics that access rules hide"]);
+}
+
+#[test]
 fn a_compacted_replica_that_is_cut_lacks_no_key_of_its_new_leader() {
     let place = Place::new();
     place.cluster("up -d -n 4 --port auto --set log.cleaner.backoff.ms=10").good();

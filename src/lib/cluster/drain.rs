@@ -252,13 +252,21 @@ impl Cluster {
     /// Makes the cluster forget a node that was drained, stops it, and forgets it, too.
     pub async fn decommission(&mut self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
         // It may be one of two voters, and then its going needs its own vote: so it runs until it is out.
+        let mut moved_at = Instant::now();
         let quorum = loop {
             begun.is_leaving = true;
             match self.leave_quorum(id).await {
                 // Somebody made a topic there after the last look.
                 Err(error) if has_replicas(&error) => {
                     begun.is_leaving = false;
+                    let moves_count = begun.moves.len();
                     self.drain(id, begun).await?;
+                    if moves_count < begun.moves.len() {
+                        moved_at = Instant::now();
+                    } else if SETTLED_WITHIN <= moved_at.elapsed() {
+                        return Err(ClusterError::HiddenReplicas { id });
+                    }
+                    sleep(LOOK_EVERY).await;
                 }
                 left => break left?,
             }

@@ -248,6 +248,12 @@ pub enum ClusterError {
         /// The voters that do not run.
         down: Vec<BrokerId>,
     },
+    /// The controller knows of replicas on a node that no client is shown.
+    #[error("node {id} has replicas of topics that access rules hide from User:ANONYMOUS")]
+    HiddenReplicas {
+        /// The node.
+        id: BrokerId,
+    },
     /// Replicas do not get to where they are to go.
     #[error("for {within:?} none of the {left_count} partitions that are left on node {id} was moved; {tp} is one")]
     NotMoved {

@@ -212,7 +212,7 @@ impl Cluster {
         let otherwise = if is_hindered { Readiness::Hindered } else { Readiness::NotAwaited };
         match takes_records {
             true => start::ready(&self.home, &started, topics).await.map(|()| Readiness::TakesRecords),
-            false => start::make_topics(&self.state, topics).await.map(|()| otherwise),
+            false => start::make_topics(&self.home, &self.state, topics).await.map(|()| otherwise),
         }
     }
 

@@ -1,16 +1,14 @@
 //! Whether nodes work: a record that each acknowledges once every replica has it says so, an open port does not. Owns the topic that this
 //! takes, which is gone afterwards; must never know who started the nodes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{NodeState, Topic};
 use crate::client::peer::{self, Door, Lane, PeerConnection, PeerError, Secret};
-use crate::client::{ClientConfig, ClientError, Connection};
+use crate::client::{ClientConfig, ClientError, Connection, try_together};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
@@ -32,7 +30,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(2);
 /// The newest version in which topics have names alone.
 const PRODUCE_VERSION_MAX: i16 = 12;
-/// The version in which a node is asked for the topic.
+/// The version in which a node is asked for topics.
 const CREATE_VERSION: i16 = 7;
 /// The version in which a node is asked for the topic's removal.
 const DELETE_VERSION: i16 = 6;
@@ -80,70 +78,35 @@ pub async fn connect_inside(address: &str, id: BrokerId, secret: &str, within: D
     PeerConnection::open(address, id, Lane::Control, &door, within).await
 }
 
-/// A node's connection, made again when it ended.
-struct Line {
-    node: Address,
-    open: tokio::sync::Mutex<Option<Arc<Connection>>>,
+async fn as_client(node: &Address) -> Result<Connection, String> {
+    connect(&node.at, REQUEST_MAX).await.map_err(|error| error.to_string())
 }
 
-impl Line {
-    fn of(node: &Address) -> Line {
-        Line { node: node.clone(), open: Default::default() }
-    }
-
-    async fn get(&self) -> Result<Arc<Connection>, String> {
-        let mut open = self.open.lock().await;
-        if let Some(connection) = open.as_ref().filter(|connection| connection.ended().is_none()) {
-            return Ok(Arc::clone(connection));
-        }
-        let connection = Arc::new(connect(&self.node.at, REQUEST_MAX).await.map_err(|error| error.to_string())?);
-        *open = Some(Arc::clone(&connection));
-        Ok(connection)
-    }
-}
-
-/// Tries until every node has acknowledged a record that all of them hold, then makes the topics that are missing.
+/// Tries until every node lets a client in and has acknowledged a record that all of them hold, then makes the topics that are missing. Nothing is
+/// changed as a client: quotas, access rules and settings may keep those from it.
 pub async fn all(nodes: &[Address], secret: &str, topics: &[Topic], end: Instant) -> Result<(), Unready> {
-    let lines: Vec<Arc<Line>> = nodes.iter().map(|node| Arc::new(Line::of(node))).collect();
-    each(&lines, end, |line, _| async move { line.get().await.map(drop) }).await?;
-    let Some(first) = lines.first() else { return Ok(()) };
-    until(None, end, || async { registered(&*first.get().await?, nodes).await }).await?;
-    until(None, end, || create(&first.node, nodes, secret)).await?;
-    each(&lines, end, |line, partition| async move { produce(&*line.get().await?, partition).await }).await?;
-    until(Some(first.node.id), end, || delete(&first.node, secret)).await?;
-    make_through(first, topics, end).await
+    let Some(first) = nodes.first() else { return Ok(()) };
+    each(nodes, end, |node, _| async move { as_client(&node).await.map(drop) }).await?;
+    until(None, end, || registered(first, nodes)).await?;
+    until(None, end, || create(first, nodes, secret)).await?;
+    each(nodes, end, |node, partition| async move { produce(&node, secret, partition).await }).await?;
+    until(Some(first.id), end, || delete(first, secret)).await?;
+    self::topics(first, secret, topics, end).await
 }
 
 /// Makes the topics that are missing, through a node that runs.
-pub async fn topics(node: &Address, topics: &[Topic], end: Instant) -> Result<(), Unready> {
-    make_through(&Line::of(node), topics, end).await
-}
-
-async fn make_through(line: &Line, topics: &[Topic], end: Instant) -> Result<(), Unready> {
-    if topics.is_empty() {
-        return Ok(());
-    }
-    until(Some(line.node.id), end, || async { make(&*line.get().await?, topics).await }).await
+pub async fn topics(node: &Address, secret: &str, topics: &[Topic], end: Instant) -> Result<(), Unready> {
+    if topics.is_empty() { Ok(()) } else { until(Some(node.id), end, || make(node, secret, topics)).await }
 }
 
 /// Does something with every node at once until it works; `what` also gets the node's place in the row.
-async fn each<F>(
-    lines: &[Arc<Line>],
-    end: Instant,
-    what: impl Fn(Arc<Line>, i32) -> F + Copy + Send + Sync + 'static,
-) -> Result<(), Unready>
+async fn each<F>(nodes: &[Address], end: Instant, what: impl Fn(Address, i32) -> F) -> Result<(), Unready>
 where
-    F: Future<Output = Result<(), String>> + Send,
+    F: Future<Output = Result<(), String>>,
 {
-    let mut working = JoinSet::new();
-    for (line, place) in lines.iter().cloned().zip(0..) {
-        working.spawn(async move { until(Some(line.node.id), end, || what(Arc::clone(&line), place)).await });
-    }
-    while let Some(done) = working.join_next().await {
-        // A task that did not come to its end is one whose runtime ends, and its caller with it.
-        done.unwrap_or(Ok(()))?;
-    }
-    Ok(())
+    let what = &what;
+    let working: Vec<_> = nodes.iter().zip(0..).map(|(node, place)| until(Some(node.id), end, move || what(node.clone(), place))).collect();
+    try_together(working).await.map(drop)
 }
 
 /// Does it again until it works or the time is over.
@@ -166,9 +129,9 @@ where
 }
 
 /// Whether the node sees all of them.
-async fn registered(any: &Connection, nodes: &[Address]) -> Result<(), String> {
+async fn registered(any: &Address, nodes: &[Address]) -> Result<(), String> {
     let request = MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
-    let seen = any.call(&request).await.map_err(|error| error.to_string())?;
+    let seen = as_client(any).await?.call(&request).await.map_err(|error| error.to_string())?;
     let missing = nodes.iter().find(|node| !seen.brokers.iter().any(|broker| broker.node_id == node.id.get()));
     match missing {
         Some(node) => Err(format!("node {} has not joined", node.id)),
@@ -177,7 +140,6 @@ async fn registered(any: &Connection, nodes: &[Address]) -> Result<(), String> {
 }
 
 /// Partition 0 is led by the first node, 1 by the second and so on; every node has every partition and has to hold the record.
-/// Not as a client, for a quota may keep those from making topics.
 async fn create(any: &Address, nodes: &[Address], secret: &str) -> Result<(), String> {
     let ids: Vec<i32> = nodes.iter().map(|node| node.id.get()).collect();
     let assignment = |(partition, first): (i32, usize)| {
@@ -206,19 +168,18 @@ async fn create(any: &Address, nodes: &[Address], secret: &str) -> Result<(), St
     }
 }
 
-async fn produce(connection: &Connection, partition: i32) -> Result<(), String> {
+async fn produce(node: &Address, secret: &str, partition: i32) -> Result<(), String> {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(0, None, Some(b"ready?"), &[]).map_err(|error| error.to_string())?;
     let data = RequestPartitionData { index: partition, records: Records::Here(Bytes::from(batch.finish())) };
     let topic = RequestTopicData { name: TOPIC.to_owned(), partition_data: vec![data], ..RequestTopicData::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: REQUEST_MS, topic_data: vec![topic], ..ProduceRequest::default() };
-    let sent = connection.submit(PRODUCE_VERSION_MAX, &request, Vec::new()).await.map_err(|error| error.to_string())?;
-    let answer = connection.answer(sent).await.map_err(|error| error.to_string())?;
+    let answer = ask_inside(node, secret, PRODUCE_VERSION_MAX, &request).await?;
     let partitions = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
     told("Produce", first_code(partitions.map(|partition| (partition.error_code, partition.error_message.clone()))))
 }
 
-/// Takes the topic away through one of the nodes. Not as a client, for the cluster may not have clients delete topics.
+/// Takes the topic away through one of the nodes.
 pub async fn delete(any: &Address, secret: &str) -> Result<(), String> {
     let request = DeleteTopicsRequest {
         topics: vec![DeletedTopic { name: Some(TOPIC.to_owned()), ..DeletedTopic::default() }],
@@ -238,7 +199,7 @@ async fn ask_inside<R: Request>(node: &Address, secret: &str, version: i16, requ
 }
 
 /// Makes topics; those that are there are left as they are.
-async fn make(any: &Connection, topics: &[Topic]) -> Result<(), String> {
+async fn make(any: &Address, secret: &str, topics: &[Topic]) -> Result<(), String> {
     let config = |(name, value): (&String, &String)| RequestConfig { name: name.clone(), value: Some(value.clone()) };
     let wire = |topic: &Topic| RequestTopic {
         name: topic.name.clone(),
@@ -249,7 +210,7 @@ async fn make(any: &Connection, topics: &[Topic]) -> Result<(), String> {
     };
     let request =
         CreateTopicsRequest { topics: topics.iter().map(wire).collect(), timeout_ms: REQUEST_MS, ..CreateTopicsRequest::default() };
-    let answer = any.call(&request).await.map_err(|error| error.to_string())?;
+    let answer = ask_inside(any, secret, CREATE_VERSION, &request).await?;
     let new = answer.topics.iter().filter(|topic| ErrorCode::from(topic.error_code) != ErrorCode::TopicAlreadyExists);
     for topic in new {
         let done = first_code([(topic.error_code, topic.error_message.clone())].into_iter());

@@ -210,11 +210,11 @@ async fn ready_within(patience: Duration, home: &Home, started: &[Started], topi
 }
 
 /// Makes the topics that are missing, in a cluster that runs.
-pub async fn make_topics(state: &ClusterState, topics: &[Topic]) -> Result<(), ClusterError> {
+pub async fn make_topics(home: &Home, state: &ClusterState, topics: &[Topic]) -> Result<(), ClusterError> {
     let Some(first) = state.nodes.first().filter(|_| !topics.is_empty()) else { return Ok(()) };
     let running = state.nodes.iter().find(|node| node.state() == State::Running);
     let running = running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
-    let made = probe::topics(&Address::of(running), topics, Instant::now() + TOPICS_MAX).await;
+    let made = probe::topics(&Address::of(running), &home.secret()?, topics, Instant::now() + TOPICS_MAX).await;
     made.map_err(|unready| ClusterError::NoTopics { reason: unready.reason })
 }
 

@@ -114,7 +114,7 @@ impl Plan {
         let missing: Vec<BrokerId> = cluster.state.nodes.iter().filter(|node| !node.state().lives()).map(NodeState::id).collect();
         let came = if missing.is_empty() {
             let paused = cluster.state.nodes.iter().filter(|node| node.state() == State::Paused).map(NodeState::id).collect();
-            start::make_topics(&cluster.state, &self.topics).await?;
+            start::make_topics(&cluster.home, &cluster.state, &self.topics).await?;
             self.home.write(&cluster.state)?;
             undo.iter_mut().for_each(Undo::disarm);
             Came::Already { found: found.is_some(), paused }

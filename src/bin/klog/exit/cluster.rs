@@ -90,6 +90,9 @@ pub fn failure(error: ClusterError) -> Failure {
             failed("replica_down").hint(way_back(id, is).into_iter().chain([without]).collect::<Vec<_>>().join("; "))
         }
         ClusterError::SourceDown { id, is, .. } => failed("replica_down").hint(way_back(id, is).unwrap_or_default()),
+        ClusterError::HiddenReplicas { .. } => {
+            failed("not_moved").hint("klog acl list shows them; that user has to be allowed to describe all topics")
+        }
         ClusterError::NotMoved { id, .. } => {
             failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
         }
