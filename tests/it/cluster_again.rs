@@ -67,6 +67,14 @@ fn whatever_topics_are_by_default_a_cluster_starts() {
 }
 
 #[test]
+fn a_cluster_whose_topics_are_compacted_by_default_is_measured() {
+    let place = Place::new();
+    place.cluster("up -d --port auto --set log.cleanup.policy=compact").good();
+    place.words("bench produce -c 10").good();
+    place.words("bench failover --name dev --rounds 1").good();
+}
+
+#[test]
 fn faults_last_while_a_node_runs() {
     let place = Place::new();
     place.cluster("up -d -n 2 --port auto").good();

@@ -119,7 +119,9 @@ impl Place {
             return Ok(Place { session, topic, made: false, stop });
         }
         let partitions = number(matches, "partitions")?.unwrap_or(1);
-        let new = NewTopic { name, partitions: Some(partitions), replicas: number(matches, "replicas")?, ..NewTopic::default() };
+        // The records have no keys, whatever topics are by default.
+        let configs = [("cleanup.policy".to_owned(), "delete".to_owned())].into();
+        let new = NewTopic { name, partitions: Some(partitions), replicas: number(matches, "replicas")?, configs, ..NewTopic::default() };
         for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
             outcome?;
         }

@@ -23,6 +23,9 @@ use crate::session::{self, Session};
 use crate::signals::Stop;
 
 const REPLICAS: usize = 3;
+/// Of the topic. What the cluster's defaults would delete would count as lost.
+const SETTINGS: [(&str, &str); 4] =
+    [("min.insync.replicas", "2"), ("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
 /// How long anything may take that a cluster does by itself.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -115,7 +118,7 @@ impl Place {
             name,
             partitions: Some(1),
             replicas: i16::try_from(REPLICAS).ok(),
-            configs: [("min.insync.replicas".to_owned(), "2".to_owned())].into_iter().collect(),
+            configs: SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             ..NewTopic::default()
         };
         for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
