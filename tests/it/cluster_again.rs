@@ -610,6 +610,14 @@ fn access_rules_keep_no_node_from_starting_and_none_goes_with_what_they_hide() {
 }
 
 #[test]
+fn topics_of_a_description_are_made_through_a_node_that_is_not_cut_off() {
+    let place = Place::with_nodes(3);
+    place.cluster("isolate 1").good();
+    fs::write(place.path("cluster.yaml"), "topics: {new: {replicas: 1}}\n").unwrap();
+    place.cluster(&format!("up -d -f {}", place.path("cluster.yaml").display())).good();
+}
+
+#[test]
 fn a_compacted_replica_that_is_cut_lacks_no_key_of_its_new_leader() {
     let place = Place::new();
     place.cluster("up -d -n 4 --port auto --set log.cleaner.backoff.ms=10").good();

@@ -212,10 +212,11 @@ async fn ready_within(patience: Duration, home: &Home, started: &[Started], topi
 /// Makes the topics that are missing, in a cluster that runs.
 pub async fn make_topics(home: &Home, state: &ClusterState, topics: &[Topic]) -> Result<(), ClusterError> {
     let Some(first) = state.nodes.first().filter(|_| !topics.is_empty()) else { return Ok(()) };
-    let running = state.nodes.iter().find(|node| node.state() == State::Running);
+    // One that is cut off would keep the request until it is healed.
+    let running = state.nodes.iter().filter(|node| node.state() == State::Running).min_by_key(|node| !state.reaches_majority(node.id()));
     let running = running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
     let made = probe::topics(&Address::of(running), &home.secret()?, topics, Instant::now() + TOPICS_MAX).await;
-    made.map_err(|unready| ClusterError::NoTopics { reason: unready.reason })
+    made.map_err(|unready| ClusterError::NoTopics { reason: format!("node {}: {}", running.id(), unready.reason) })
 }
 
 type Sockets = (BrokerId, Bound, Bound);
