@@ -64,7 +64,7 @@ impl Way {
 
 /// Waits until it says this on stderr.
 #[track_caller]
-fn hears(following: &mut Following, words: &str) {
+pub fn hears(following: &mut Following, words: &str) {
     let mut said = String::new();
     // What else it says must not fill the pipe, so all of it is read on.
     let mut stderr = BufReader::new(following.child.stderr.take().unwrap());

@@ -15,7 +15,9 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 
-use crate::cli_records::klog;
+use crate::cli_consume::Following;
+use crate::cli_follow::hears;
+use crate::cli_records::{klog, lines, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
@@ -184,6 +186,12 @@ fn a_member_with_a_timeout_does_not_wait_for_ever_for_positions_that_a_transacti
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains("has not told its positions yet") && stderr.contains("UNSTABLE_OFFSET_COMMIT"), "{stderr}");
     assert_eq!(output.status.code(), Some(1));
+    // Nor does it take that time for the end of the records.
+    ok(&node, &["produce", TOPIC], lines(0..=5).as_bytes());
+    let mut member = Following::start(&node, &[TOPIC, "-g", GROUP, "--timeout", "4s"]);
+    hears(&mut member, "has not told its positions yet");
+    assert_eq!(end(&mut conn, &by, true), ErrorCode::None);
+    member.expect("5\n");
 }
 
 /// The coordinator keeps the last epoch for the marker that fences. Who gets there by a timeout must go on, by what the disk says alone.

@@ -266,8 +266,10 @@ impl Reading<'_> {
                 Some(event) => {
                     idle = false;
                     let is_backlog = matches!(&event, Event::Records(fetched) if self.is_backlog(fetched));
+                    // The time that a group takes to tell its positions is no silence of the partitions.
+                    let is_new = matches!(&event, Event::Assigned(partitions) if !partitions.is_empty());
                     full = self.on_event(event, options, plan).await?;
-                    if is_backlog {
+                    if is_backlog || is_new {
                         last_record = Instant::now();
                     }
                 }
