@@ -251,8 +251,8 @@ impl Cluster {
 
     /// Makes the cluster forget a node that was drained, stops it, and forgets it, too.
     pub async fn decommission(&mut self, id: BrokerId, begun: &mut Begun) -> Result<(), ClusterError> {
+        let mut in_vain_since = None;
         // It may be one of two voters, and then its going needs its own vote: so it runs until it is out.
-        let mut moved_at = Instant::now();
         let quorum = loop {
             begun.is_leaving = true;
             match self.leave_quorum(id).await {
@@ -262,8 +262,8 @@ impl Cluster {
                     let moves_count = begun.moves.len();
                     self.drain(id, begun).await?;
                     if moves_count < begun.moves.len() {
-                        moved_at = Instant::now();
-                    } else if SETTLED_WITHIN <= moved_at.elapsed() {
+                        in_vain_since = None;
+                    } else if SETTLED_WITHIN <= in_vain_since.get_or_insert_with(Instant::now).elapsed() {
                         return Err(ClusterError::HiddenReplicas { id });
                     }
                     sleep(LOOK_EVERY).await;
