@@ -123,15 +123,18 @@ impl Partition {
         };
         let (committed, start, end) = (state.replica.high_watermark(), log.start(), log.end());
         let has_open = log.first_unstable(log.end()).is_some();
-        // One that leads while it is empty would cost all the others their records.
-        let may_be_elected = state.replica.is_in_sync() || log.config().topic.elects_uncleanly;
-        let todo = state.replica.copied(asked, log.latest_epoch(), has_open, said);
-        let moved_back = match todo {
+        // Where more is cut than is lost, for the rest is copied anew.
+        let mut lost_from = None;
+        let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
             Todo::Rest => return Ok(Copied::Rest),
-            // Committed records go, so the leader was not in sync. It has what they took the place of.
-            Todo::CutTo(to) if log.may_lack_keys(to, committed) && !may_be_elected => log.truncate_fully_and_start_at(start, now),
+            // Committed records go, so the leader was not in sync. It has what they took the place of. Not where this replica may be
+            // elected meanwhile: one that leads while it is empty would cost all the others their records.
+            Todo::CutTo(to) if log.may_lack_keys(to, committed) && !state.replica.is_in_sync() && !log.config().topic.elects_uncleanly => {
+                lost_from = Some(to);
+                log.truncate_fully_and_start_at(start, now)
+            }
             Todo::CutTo(to) => log.truncate_to(to, now),
             Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
             Todo::Append => {
@@ -151,8 +154,7 @@ impl Partition {
                 return Ok(next);
             }
         };
-        // What is copied anew is not lost.
-        let lost_from = if let (Todo::CutTo(to), true) = (todo, log.end() == start) { to.max(start) } else { log.end() };
+        let lost_from = lost_from.unwrap_or(log.end());
         if lost_from < end {
             self.faults.cut(&self.tp, lost_from..end, committed);
         }
