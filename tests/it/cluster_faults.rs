@@ -93,18 +93,24 @@ impl Trio {
         produce(&mut self.raw(to), name, acks, value)
     }
 
-    /// All that a consumer sees.
+    /// All that a consumer sees. An answer ends with a segment.
     pub fn values(&self, from: i32, name: &str) -> Vec<String> {
-        let partition = k01::RequestPartition { partition_max_bytes: 1 << 20, ..k01::RequestPartition::default() };
-        let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..k01::RequestTopic::default() };
-        let answer = self.raw(from).call(11, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
-        let blob = answer.responses[0].partitions[0].records.bytes().cloned().unwrap_or_default();
-        let mut values = Vec::new();
-        for batch in split_batches(&blob) {
-            let unpacked = batch.unwrap().unpack(1 << 20).unwrap();
-            values.extend(unpacked.records().map(|record| String::from_utf8_lossy(record.unwrap().value.unwrap()).into_owned()));
+        let (mut values, mut fetch_offset) = (Vec::new(), 0);
+        loop {
+            let partition = k01::RequestPartition { fetch_offset, partition_max_bytes: 1 << 20, ..k01::RequestPartition::default() };
+            let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..k01::RequestTopic::default() };
+            let answer = self.raw(from).call(11, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
+            let answer = &answer.responses[0].partitions[0];
+            let blob = answer.records.bytes().cloned().unwrap_or_default();
+            for batch in split_batches(&blob).map(Result::unwrap) {
+                fetch_offset = batch.header().last_offset() + 1;
+                let unpacked = batch.unpack(1 << 20).unwrap();
+                values.extend(unpacked.records().map(|record| String::from_utf8_lossy(record.unwrap().value.unwrap()).into_owned()));
+            }
+            if blob.is_empty() || answer.high_watermark <= fetch_offset {
+                return values;
+            }
         }
-        values
     }
 }
 

@@ -276,6 +276,7 @@ impl Log {
         };
         let some = 0 < bytes_len;
         some && (full
+            || active.is_cut
             || topic.age_ms_max() - self.append_jitter_ms() < age
             || active.is_full_for(last, self.gathered.batches.len(), topic.segment_index_bytes))
     }

@@ -260,15 +260,15 @@ mod tests {
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
         assert!(synced(&mut log, &plain, 1).1.contains(&own.join(LEADER_EPOCHS)));
         assert!(aborted(&mut log).contains(&Kind::TxnIndex.path(&own, offset(0))));
-        // The second time it is a segment that was closed and synced before.
-        for _ in 0..2 {
-            synced(&mut log, &plain, 1);
-            log.roll(NOW).expect("rolls");
-            assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
+        synced(&mut log, &plain, 1);
+        log.roll(NOW).expect("rolls");
+        assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
+        // The second time it is a segment that was closed and synced before, and that the append behind the cut closes anew.
+        for end in [offset(6), offset(5)] {
             let (segments_count, others) = synced(&mut log, &plain, 1);
-            assert_eq!((segments_count, log.sealed_end()), (2, offset(6)));
+            assert_eq!((segments_count, log.sealed_end()), (2, end));
             assert!(others.contains(&Kind::TimeIndex.path(&own, offset(0))));
-            assert!(others.contains(&Kind::Snapshot.path(&own, offset(6))), "it alone knows producers whose segments are deleted");
+            assert!(others.contains(&Kind::Snapshot.path(&own, end)), "it alone knows producers whose segments are deleted");
             log.truncate_to(offset(5), NOW).expect("cuts");
         }
     }

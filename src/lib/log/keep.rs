@@ -328,6 +328,7 @@ impl Log {
         let cut = self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(cut) = cut {
             self.active_mut().cut(cut.position, &folder)?;
+            self.active_mut().is_cut = 0 < cut.position;
         }
         // A batch that begins before `to` goes whole, as in Kafka: batches are never split.
         self.ends_at_most(cut.map_or(to, |cut| cut.base.min(to)));

@@ -78,6 +78,10 @@ pub(super) struct Segment {
     pub(super) made: WallMs,
     /// How many bytes it had then.
     pub(super) bytes_found: u64,
+    /// Whether records were cut off its end, so that it takes no more (design D8). A socket keeps the pages that `sendfile` gave it, also beyond the life
+    /// of the process, and what is written into the page of the cut would show there: the next leader's epoch, which no checksum covers, in front of
+    /// the batch that was cut. A replica would keep that one in place of the committed one.
+    pub(super) is_cut: bool,
     youngest: OnceLock<Option<Youngest>>,
     file: OnceLock<Arc<LogFile>>,
     bytes_since_entry: u64,
@@ -154,6 +158,7 @@ impl Segment {
             held_since: None,
             made,
             bytes_found: lens.log,
+            is_cut: false,
             youngest: OnceLock::new(),
             file: OnceLock::new(),
             bytes_since_entry: 0,
@@ -185,7 +190,7 @@ impl Segment {
     pub(super) fn cool(&mut self) {
         self.recent = VecDeque::new();
         self.following.set(None);
-        // Whoever still sends from it has to be known to a cut.
+        // While others hold it, that would give nothing back.
         if self.file.get().is_some_and(|file| Arc::strong_count(file) == 1) {
             self.file = OnceLock::new();
         }
@@ -269,14 +274,13 @@ impl Segment {
     }
 
     /// Shortens the file to `position`, where a batch begins; the indexes are left to [`Segment::cut_indexes`]. Whoever still sends what stood
-    /// behind finds the file as it was: it is a new one that takes its name then. Others wait while that is copied, and consumers read no further
-    /// than is committed, which is never cut: for their sake none is.
+    /// behind finds the file as it was: it is a new one that takes its name then. So does a consumer that was ever given some of it, for its socket
+    /// may still have the file's pages, and not every consumer looks at checksums. Others wait while that is copied, but consumers read no further
+    /// than is committed, which only an unclean election cuts. A replica may find zeros in its socket, and asks again.
     pub(super) fn cut(&mut self, position: u64, folder: &Path) -> io::Result<()> {
         let file = Arc::clone(self.file(folder)?);
-        // Two hold it where nobody else does: the segment and this function.
-        let is_given = 2 < Arc::strong_count(&file) && position < self.given.get();
         let (leased, lease) = &self.leased;
-        if !is_given && (Arc::strong_count(lease) == 1 || leased.get() <= position) {
+        if self.given.get() <= position && (Arc::strong_count(lease) == 1 || leased.get() <= position) {
             file.set_bytes_len(position)?;
         } else {
             copy_head(&file, position, &Kind::Log.path(folder, self.base))?;

@@ -1,5 +1,9 @@
 //! What a follower does to its log: copies with gaps, cuts, and begins anew.
 
+use std::io::Read as _;
+use std::os::fd::AsFd as _;
+use std::os::unix::net::UnixStream;
+
 use super::*;
 
 fn producer(base_sequence: i32) -> ProducerStamp {
@@ -320,6 +324,29 @@ fn a_slow_reader_of_an_idle_log_is_known_to_a_cut() {
     log.truncate_to(offset(2), NOW).expect("cuts");
     log.append_as_leader(&batch(&[&[7; 1000]], NOW.0), epoch(1), NOW).expect("appends");
     assert_eq!(reader.to_vec().expect("reads"), all);
+}
+
+/// `sendfile` is done long before a reader that stands still has read: until then its socket has the file's own pages.
+#[test]
+fn what_takes_the_place_of_a_cut_does_not_show_in_a_socket() {
+    for is_for_consumer in [false, true] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        log.append_as_leader(&batch(&[b"kept"], NOW.0), epoch(0), NOW).expect("appends");
+        log.append_as_leader(&batch(&[&[b'a'; 10_000]], NOW.0), epoch(0), NOW).expect("appends");
+        let read = log.read_within(ReadBounds { is_for_consumer, ..ReadBounds::of(Offset::ZERO..log.end()) }).expect("reads");
+        let slice = read.slice.expect("is there");
+        let sent = slice.to_vec().expect("reads");
+        let (ours, mut theirs) = UnixStream::pair().expect("a pair");
+        assert_eq!(crate::os::sendfile(ours.as_fd(), &slice, 0).expect("sends"), sent.len());
+        drop(slice);
+        log.truncate_to(offset(1), NOW).expect("cuts");
+        log.append_as_leader(&batch(&[&[b'b'; 10_000]], NOW.0), epoch(1), NOW).expect("appends");
+        let mut came = vec![0; sent.len()];
+        theirs.read_exact(&mut came).expect("reads");
+        // A replica refuses zeros; the next leader's epoch in front of a batch it would not notice, for no checksum covers that.
+        assert!(came.iter().zip(&sent).all(|(came, sent)| came == sent || *came == 0 && !is_for_consumer), "consumer: {is_for_consumer}");
+    }
 }
 
 /// On a full disk it would take the room that is missing.
