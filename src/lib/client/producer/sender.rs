@@ -524,7 +524,8 @@ impl Sender {
         if link.connection.as_ref().is_some_and(|connection| connection.ended().is_none()) {
             return Some(link.in_flight);
         }
-        link.connection = None;
+        // To a producer without acks a broker has no other way to say that it refuses records: they may belong elsewhere by now.
+        self.refresh_wanted |= link.connection.take().is_some();
         if !std::mem::replace(&mut link.connecting, true) {
             let client = self.client.clone();
             self.tasks.spawn(async move {
