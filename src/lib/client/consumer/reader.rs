@@ -90,6 +90,9 @@ type Place = (Offset, Option<LeaderEpoch>);
 /// A position that was found out, or why not.
 type Found = Vec<(TopicPartition, u64, Result<Place, ClientError>)>;
 
+/// What leaders say; no offset where no record is young enough.
+type Listed = BTreeMap<TopicPartition, Result<Option<Offset>, ClientError>>;
+
 enum Done {
     Refreshed(Result<(), ClientError>),
     Found(Found),
@@ -677,7 +680,7 @@ async fn find(client: &Client, board: &Board, patience: Duration, sought: Vec<(T
             Err(error) => return sought.into_iter().map(|(tp, token, _)| (tp, token, Err(error.again()))).collect(),
         }
     }
-    let mut listed: BTreeMap<TopicPartition, (u64, OffsetSpec)> = BTreeMap::new();
+    let (mut tokens, mut asked) = (BTreeMap::new(), Vec::new());
     for (tp, token, position) in sought {
         let spec = match (position, board.config.offset_reset) {
             (Position::At(_) | Position::AfterEpoch(..), _) => unreachable!("what is known is not sought"),
@@ -698,42 +701,33 @@ async fn find(client: &Client, board: &Board, patience: Duration, sought: Vec<(T
             (Position::Latest, _) => OffsetSpec::Latest,
             (Position::AtTime(time), _) => OffsetSpec::AtTime(time),
         };
-        listed.insert(tp, (token, spec));
+        tokens.insert(tp.clone(), token);
+        asked.push((tp, spec));
     }
     let admin = Admin::new(client.clone(), patience);
-    let by_time = listed.extract_if(.., |_, (_, spec)| matches!(spec, OffsetSpec::AtTime(_))).collect();
-    // The first record that is young enough may lie behind a transaction that is open, and older ones with it.
-    list(&admin, Isolation::ReadUncommitted, by_time, &mut found).await;
-    list(&admin, board.config.isolation, listed, &mut found).await;
+    let (by_time, others): (Vec<_>, Vec<_>) = asked.into_iter().partition(|(_, spec)| matches!(spec, OffsetSpec::AtTime(_)));
+    for (tp, offset) in list_by_time(&admin, by_time).await.into_iter().chain(list(&admin, board.config.isolation, &others).await) {
+        found.extend(tokens.remove(&tp).map(|token| (tp, token, offset.map(|offset| (offset.unwrap_or_default(), None)))));
+    }
     found
 }
 
-/// Asks the leaders. Where no record is young enough, the end it is: the one of before they looked, for what came since may be young enough.
-async fn list(admin: &Admin, isolation: Isolation, mut asked: BTreeMap<TopicPartition, (u64, OffsetSpec)>, found: &mut Found) {
-    let by_time = asked.iter().filter(|(_, (_, spec))| matches!(spec, OffsetSpec::AtTime(_)));
-    let by_time: Vec<_> = by_time.map(|(tp, _)| (tp.clone(), OffsetSpec::Latest)).collect();
-    let mut ends = BTreeMap::new();
-    let answers = match admin.list_offsets(&by_time, isolation).await {
-        Ok(answers) => {
-            for (tp, end) in answers {
-                match end {
-                    Ok(end) => drop(ends.insert(tp, end.offset)),
-                    // Nobody waits for its leader twice.
-                    Err(error) => found.extend(asked.remove(&tp).map(|(token, _)| (tp, token, Err(error)))),
-                }
-            }
-            let items: Vec<_> = asked.iter().map(|(tp, (_, spec))| (tp.clone(), *spec)).collect();
-            admin.list_offsets(&items, isolation).await
-        }
-        Err(error) => Err(error),
-    };
-    match answers {
-        Ok(answers) => found.extend(answers.into_iter().filter_map(|(tp, answer)| {
-            let (token, _) = asked.remove(&tp)?;
-            let offset = answer.map(|listed| listed.offset.or_else(|| ends.remove(&tp).flatten()).unwrap_or_default());
-            Some((tp, token, offset.map(|offset| (offset, None))))
-        })),
-        Err(error) => found.extend(asked.into_iter().map(|(tp, (token, _))| (tp, token, Err(error.again())))),
+/// Where no record is young enough, the end it is: the one of before the leader looked, for what came since may be young enough. The first
+/// that is may lie behind a transaction that is open, and older ones with it.
+async fn list_by_time(admin: &Admin, mut asked: Vec<(TopicPartition, OffsetSpec)>) -> Listed {
+    let ends: Vec<_> = asked.iter().map(|(tp, _)| (tp.clone(), OffsetSpec::Latest)).collect();
+    let mut listed = list(admin, Isolation::ReadUncommitted, &ends).await;
+    // Nobody waits for a leader twice.
+    asked.retain(|(tp, _)| listed.get(tp).is_some_and(Result::is_ok));
+    listed.extend(list(admin, Isolation::ReadUncommitted, &asked).await.into_iter().filter(|(_, offset)| !matches!(offset, Ok(None))));
+    listed
+}
+
+/// Asks the leaders.
+async fn list(admin: &Admin, isolation: Isolation, asked: &[(TopicPartition, OffsetSpec)]) -> Listed {
+    match admin.list_offsets(asked, isolation).await {
+        Ok(answers) => answers.into_iter().map(|(tp, answer)| (tp, answer.map(|listed| listed.offset))).collect(),
+        Err(error) => asked.iter().map(|(tp, _)| (tp.clone(), Err(error.again()))).collect(),
     }
 }
 
