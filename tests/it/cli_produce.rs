@@ -13,6 +13,7 @@ use nix::unistd::Pid;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
+use crate::cli_txn::writer_of;
 use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
@@ -485,4 +486,38 @@ fn records_that_come_slowly_linger_where_that_is_asked_for() {
     ok(&node, &["produce", "t", "--rate", "20", "-X", "linger.ms=50000"], b"a\nb\nc\n");
     let stored = fs::read(node.data().join(format!("t-0/{:020}.log", 0))).unwrap();
     assert_eq!(klog::wire::records::BatchView::first(&stored).unwrap().header().records_count, 3);
+}
+
+/// A broker can only close the connection of such a producer.
+#[test]
+fn records_without_acks_find_where_they_belong_by_now() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let (child, mut stdin) = writer_of(&node, &["t", "--acks", "0"]);
+    let mut until_one_is_stored = || {
+        until("a record is stored", LONG, || {
+            stdin.write_all(b"a\n").unwrap();
+            (!ok(&node, &["consume", "t", "-e"], b"").is_empty()).then_some(())
+        });
+    };
+    until_one_is_stored();
+    ok(&node, &["topic", "delete", "t", "-y"], b"");
+    ok(&node, &["topic", "create", "t"], b"");
+    until_one_is_stored();
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+}
+
+#[test]
+fn a_run_that_cannot_go_on_says_what_it_has_stored() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    let (mut child, mut stdin) = writer_of(&node, &["t", "-p", "1", "-X", "metadata.max.age.ms=10"]);
+    stdin.write_all(b"a\n").unwrap();
+    until("it is stored", LONG, || (ok(&node, &["consume", "t", "-e"], b"") == b"a\n").then_some(()));
+    ok(&node, &["topic", "delete", "t", "-y"], b"");
+    ok(&node, &["topic", "create", "t"], b"");
+    until("it ends", LONG, || stdin.write_all(b"b\n").err().map(drop).or_else(|| child.try_wait().unwrap().map(drop)));
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("on is stored") && stderr.contains("1 record, "), "{stderr}");
 }

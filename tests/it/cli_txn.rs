@@ -26,16 +26,18 @@ const BROKEN: &[u8] = b"{\"value\":\"x\"}\n{\"value\":\"y\"}\nno json\n";
 
 /// A writer whose transaction is open until its input ends.
 pub fn writer(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_klog"))
-        .args(["-b", node.address(), "produce", topic, "--txn", id])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let (mut stdin, written) = (child.stdin.take().unwrap(), all(node, topic) + "a\nb\n");
+    let ((child, mut stdin), written) = (writer_of(node, &[topic, "--txn", id]), all(node, topic) + "a\nb\n");
     stdin.write_all(b"a\nb\n").unwrap();
     until("what was written is in the log", LONG, || (all(node, topic) == written).then_some(()));
+    (child, stdin)
+}
+
+/// `klog produce` with these arguments, and its input.
+pub fn writer_of(node: &Node, arguments: &[&str]) -> (Child, ChildStdin) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["-b", node.address(), "produce"]).args(arguments);
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let stdin = child.stdin.take().unwrap();
     (child, stdin)
 }
 
@@ -119,6 +121,68 @@ fn every_so_many_records_are_a_transaction() {
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
     let (code, stderr) = ended(child);
     assert!(code == Some(0) && stderr.contains("2 records") && stderr.contains("committed"), "{code:?} {stderr}");
+}
+
+#[test]
+fn latency_is_measured_beside_a_transaction_that_is_open() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "busy"], b"");
+    let (child, stdin) = writer(&node, "busy", "b");
+    assert!(text(&node, &["bench", "latency", "-t", "busy", "-c", "5"]).starts_with("5 records passed through"));
+    drop(stdin);
+    assert_eq!(ended(child).0, Some(0));
+}
+
+/// A file is read in a moment, and who waits for its records to be stored may think better of it.
+#[test]
+fn a_signal_behind_the_end_of_the_input_aborts_what_is_not_stored() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=100"], b"");
+    let (child, mut stdin) = writer_of(&node, &["t", "--txn", "s", "-X", "batch.size=100", "-X", "default.api.timeout.ms=2000"]);
+    stdin.write_all(lines(1..=4000).as_bytes()).unwrap();
+    drop(stdin);
+    until("some of it is in the log", LONG, || (!all(&node, "t").is_empty()).then_some(()));
+    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("transaction 's' was aborted"), "{stderr}");
+}
+
+#[test]
+fn a_transaction_that_has_failed_does_not_wait_for_more_input() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "keyed", "-c", "cleanup.policy=compact"], b"");
+    let (child, mut stdin) = writer_of(&node, &["keyed", "--txn", "k"]);
+    stdin.write_all(b"no key\n").unwrap();
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("transaction 'k' was aborted"), "{stderr}");
+}
+
+#[test]
+fn the_next_topic_of_its_name_does_not_get_the_rest_of_a_transaction() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    let (child, mut stdin) = writer_of(&node, &["t", "--txn", "r", "-J"]);
+    stdin.write_all(b"{\"partition\":0,\"value\":\"a\"}\n").unwrap();
+    until("it is in the log", LONG, || (all(&node, "t") == "a\n").then_some(()));
+    ok(&node, &["topic", "delete", "t", "-y"], b"");
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    stdin.write_all(b"{\"partition\":1,\"value\":\"b\"}\n").unwrap();
+    drop(stdin);
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("transaction 'r' was aborted"), "{stderr}");
+}
+
+#[test]
+fn a_transaction_that_brokers_have_ended_says_why_that_may_be() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t"], b"");
+    let (child, mut stdin) = writer(&node, "t", "x");
+    ok(&node, &["txn", "abort", "x", "-y"], b"");
+    stdin.write_all(b"c\n").unwrap();
+    drop(stdin);
+    let (code, stderr) = ended(child);
+    assert!(code == Some(1) && stderr.contains("-X transaction.timeout.ms"), "{stderr}");
 }
 
 #[test]

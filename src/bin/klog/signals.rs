@@ -175,6 +175,11 @@ impl StopFd {
         self.stop.asked()
     }
 
+    /// See [`Stop::unless_asked`].
+    pub async fn unless_asked<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        self.stop.clone().unless_asked(work).await
+    }
+
     /// Waits for input, a signal, or `wait_ms` at most (`None`: for as long as it takes).
     pub fn wait_for(&self, input: Option<BorrowedFd<'_>>, wait_ms: Option<u64>) -> io::Result<Ready> {
         let timeout = wait_ms.map(|ms| Timespec { tv_sec: (ms / 1000) as i64, tv_nsec: (ms % 1000 * 1_000_000) as i64 });

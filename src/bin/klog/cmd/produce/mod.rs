@@ -64,7 +64,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut fed = Fed::default();
     let done = feed_all(&options, &mut sink, &outcome, &stop, &mut fed, talk);
-    let done = sink.conclude(done, (fed.is_stopped || stop.asked()) && (fed.is_cut || sink.is_open()));
+    let done = sink.conclude(done, (fed.is_stopped || stop.asked()) && (fed.is_cut || sink.is_open()), &stop);
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Whatever went wrong with the input: what was read before is stored.
     let done = sink.close().and(done);
@@ -75,8 +75,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // What is kept is written out, whatever went wrong before.
     let written = outcome.finish(fed.came(done.is_ok()));
     let is_shown = onlooker.as_ref().is_none_or(Onlooker::finish);
-    done?;
     // Who hears of a failure must hear too that records are stored, or would store them again.
+    match done {
+        Err(error) if options.txn.is_none() && 0 < outcome.stored() => {
+            outcome.miss(exit::explain(&error.context(format!("nothing from record {} on is stored", fed.records))));
+        }
+        done => done?,
+    }
     if written.is_ok() || !talk.json {
         sum_up(&outcome, fed.bytes, started.elapsed().as_secs_f64(), transactions, talk)?;
     }
@@ -221,7 +226,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
     let mut read = 0;
     loop {
         sink.catch_up(source.stop());
-        let mut filled = match source.fill(bytes_max, || sink.nudge()) {
+        let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
             Ok(filled) => filled,
             Err(error) => return Ok(Some(anyhow::Error::from(error).context("reading the input"))),
         };
@@ -243,7 +248,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 Ok(Step::Record(parsed, consumed)) => {
                     fed.records += 1;
                     taken += consumed;
-                    sink.push(&parsed, fed.records)?;
+                    sink.push(&parsed, fed.records, source.stop())?;
                 }
                 Ok(Step::Skip(consumed)) => {
                     fed.records += 1;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Deliveries, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
+use klog::client::{ClientError, Deliveries, ErrorCode, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::onlooker::Onlooker;
@@ -21,6 +21,12 @@ use crate::text::row::Parsed;
 
 /// So late the system may wake somebody up; what is later with `--rate` comes after a pause.
 const LATE_MAX: Duration = Duration::from_millis(10);
+/// See [`Sink::check_after_ms`].
+const CHECK_AFTER_MS: u64 = 100;
+
+/// Why brokers refuse the records and the commit of a transaction that is no more.
+const ENDED_BY_OTHERS: &str =
+    "it was ended by somebody else, or by the brokers because its time was over: -X transaction.timeout.ms=MS allows more";
 
 /// What to do where the input comes from a topic with more partitions.
 const FEWER_PARTITIONS: &str = "the input names its partitions: --partitioner murmur2 chooses them anew, klog topic grow adds some, and \
@@ -119,12 +125,12 @@ impl<'a> Sink<'a> {
     }
 
     /// Takes a record; `number` is its place in the input, from 1. One that fills a transaction commits it: the next may be long in coming.
-    pub fn push(&mut self, parsed: &Parsed<'_>, number: u64) -> anyhow::Result<()> {
+    pub fn push(&mut self, parsed: &Parsed<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
         self.begin()?;
         self.hand_over(parsed, number)?;
         self.open_records += 1;
         match self.options.txn.as_ref().and_then(|txn| txn.every) {
-            Some(every) if every <= self.open_records => self.commit(),
+            Some(every) if every <= self.open_records => self.commit(stop),
             Some(_) | None => Ok(()),
         }
     }
@@ -218,8 +224,18 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    fn commit(&mut self) -> anyhow::Result<()> {
+    /// After how many milliseconds without input to [check](Sink::check) again. A transaction that is left open keeps readers from what
+    /// others write.
+    pub fn check_after_ms(&self) -> Option<u64> {
+        // In this order: a record that fails between the two looks is seen by one of them.
+        (self.options.txn.is_some() && (self.outcome.waits_after().is_some() || 0 < self.outcome.failed())).then_some(CHECK_AFTER_MS)
+    }
+
+    fn commit(&mut self, stop: &StopFd) -> anyhow::Result<()> {
         self.check()?;
+        // A file is read in a moment: it is here that somebody who waits changes their mind.
+        let flushed = self.session.wait(stop.unless_asked(self.producer.flush()));
+        flushed.ok_or_else(|| Failure::interrupted("a signal came before all records were stored"))??;
         self.session.wait(self.producer.commit())?;
         self.is_open = false;
         self.outcome.committed();
@@ -230,12 +246,12 @@ impl<'a> Sink<'a> {
 
     /// The end of `--txn`: what is open is committed where all went well, otherwise aborted, and the failure says what that means. `cut`:
     /// a signal came before the end.
-    pub fn conclude(&mut self, fed: anyhow::Result<()>, cut: bool) -> anyhow::Result<()> {
+    pub fn conclude(&mut self, fed: anyhow::Result<()>, cut: bool, stop: &StopFd) -> anyhow::Result<()> {
         let Some(txn) = &self.options.txn else { return fed };
         let interrupted = || Failure::interrupted("a signal came before the end of the input");
         let ended = fed.and_then(|()| match (cut, self.is_open) {
             (true, _) => Err(interrupted().into()),
-            (false, true) => self.commit(),
+            (false, true) => self.commit(stop),
             // What was refused since the last one was committed belongs to none.
             (false, false) => self.check(),
         });
@@ -250,7 +266,10 @@ impl<'a> Sink<'a> {
             let failure = exit::explain(&error);
             return Err(Failure { message: failure.message + &before, ..failure }.into());
         }
-        let failure = self.outcome.doom().unwrap_or_else(|| exit::explain(&error));
+        let mut failure = self.outcome.doom().unwrap_or_else(|| exit::explain(&error));
+        if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState].map(ErrorCode::name).contains(&failure.code) {
+            failure = failure.hint(ENDED_BY_OTHERS);
+        }
         let fate = match self.is_open.then(|| self.session.wait(self.producer.abort())) {
             None => "had nothing open".to_owned(),
             // Whoever fenced us aborted it.

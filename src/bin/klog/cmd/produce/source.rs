@@ -135,11 +135,11 @@ impl<'a> Source<'a> {
     }
 
     /// Reads more, up to `bytes_max` that are not consumed; there have to be fewer before.
-    /// Calls `idle` before it waits for bytes that are not there yet.
-    pub fn fill(&mut self, bytes_max: usize, idle: impl FnOnce()) -> io::Result<Filled> {
+    /// Calls `idle` before it waits for bytes that are not there yet; after `wait_ms` it comes back without any.
+    pub fn fill(&mut self, bytes_max: usize, wait_ms: Option<u64>, idle: impl FnOnce()) -> io::Result<Filled> {
         self.make_room(bytes_max);
         let is_long = CHUNK_BYTES <= self.to;
-        let mut filled = self.fill_once(idle)?;
+        let mut filled = self.fill_once(wait_ms, idle)?;
         // A record's end is looked for from its beginning, and a pipe gives 64 KiB at a time: looks after each read would take quadratic time.
         let Some(began) = (is_long && self.waits).then(Instant::now) else { return Ok(filled) };
         while filled == Filled::More
@@ -152,13 +152,17 @@ impl<'a> Source<'a> {
         Ok(filled)
     }
 
-    fn fill_once(&mut self, idle: impl FnOnce()) -> io::Result<Filled> {
+    fn fill_once(&mut self, wait_ms: Option<u64>, idle: impl FnOnce()) -> io::Result<Filled> {
         if self.stop.asked() {
             return Ok(Filled::Stopped);
         }
         if self.waits && self.stop.wait_for(Some(self.file.as_fd()), Some(0))? == Ready::Nothing {
             idle();
-            while self.stop.wait_for(Some(self.file.as_fd()), None)? == Ready::Nothing {}
+            while self.stop.wait_for(Some(self.file.as_fd()), wait_ms)? == Ready::Nothing {
+                if wait_ms.is_some() {
+                    return Ok(Filled::More);
+                }
+            }
             if self.stop.asked() {
                 return Ok(Filled::Stopped);
             }
