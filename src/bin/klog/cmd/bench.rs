@@ -18,7 +18,7 @@ use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, text};
 use crate::output::{Talk, Unit};
 use crate::report::count_of;
-use crate::session::{self, LEADERLESS_MAX, Session};
+use crate::session::{self, LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
 
 /// The longest time that a histogram tells apart, in microseconds.
@@ -101,14 +101,13 @@ fn refuse_beside_topic(matches: &ArgMatches, flags: &[&str]) -> Result<(), Failu
 
 impl Place {
     /// Connects, and makes the topic where none is named.
-    fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Place> {
+    fn open(matches: &ArgMatches, talk: Talk, defaults: &[(&str, &str)]) -> anyhow::Result<Place> {
         refuse_beside_topic(matches, &["partitions", "replicas"])?;
-        let mut target = session::config(matches, talk)?;
-        for (flag, property) in [("acks", "acks"), ("compression", "compression.type")] {
-            if let Ok(Some(value)) = matches.try_get_one::<String>(flag) {
-                target.client.set(property, value)?;
-            }
-        }
+        let given = |(flag, property)| Some((property, matches.try_get_one::<String>(flag).ok()??.as_str()));
+        let needs: Vec<_> = [("acks", "acks"), ("compression", "compression.type")].into_iter().filter_map(given).collect();
+        let mut target = session::config_with(matches, talk, Own { defaults, needs: &needs })?;
+        // A flag counts more than `-X`.
+        needs.iter().try_for_each(|(property, value)| target.client.set(property, value))?;
         let session = Session::open_parallel(target)?;
         let stop = Stop::install(talk)?;
         let named = text(matches, "topic");
@@ -166,6 +165,10 @@ impl Place {
             pushed += 1;
             if pushed % 1024 == 0 {
                 progress.set(pushed);
+                // The rest would be refused, too, and that may take an hour.
+                if matches!(*lock(&tally), Tally { stored: 0, failed: 1.., .. }) {
+                    break;
+                }
             }
         }
         self.session.wait(producer.close())?;
@@ -205,14 +208,14 @@ impl Place {
 /// Records in.
 pub fn produce(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let load = Load::read(matches, 1_000_000)?.rate(number(matches, "rate")?)?;
-    Place::open(matches, talk)?.measure(talk, "produced", |place| place.load(&load, talk))
+    Place::open(matches, talk, &[])?.measure(talk, "produced", |place| place.load(&load, talk))
 }
 
 /// Records out.
 pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     refuse_beside_topic(matches, &["size", "compression"])?;
     let load = Load::read(matches, 1_000_000)?;
-    Place::open(matches, talk)?.measure(talk, "consumed", |place| {
+    Place::open(matches, talk, &[])?.measure(talk, "consumed", |place| {
         if place.made {
             let filled = place.load(&load, talk)?;
             if 0 < filled.failed {
@@ -255,7 +258,9 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn latency(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let load = Load::read(matches, 10_000)?.rate(Some(number(matches, "rate")?.unwrap_or(1000)))?;
     let load = Load { size: load.size.max(STAMP_BYTES), ..load };
-    Place::open(matches, talk)?.measure(talk, "passed through", |place| place.pass_through(&load, talk))
+    // Somebody else's open transaction would hold back what is measured.
+    let defaults = [("isolation.level", "read_uncommitted")];
+    Place::open(matches, talk, &defaults)?.measure(talk, "passed through", |place| place.pass_through(&load, talk))
 }
 
 impl Place {
