@@ -8,7 +8,7 @@ use klog::wire::records::{BatchView, Compression};
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::place::Place;
-use crate::support::Node;
+use crate::support::{LONG, Node, until};
 
 fn apply(node: &Node, file: &Path, text: &str, more: &[&str]) -> (Option<i32>, String, String) {
     std::fs::write(file, text).unwrap();
@@ -43,6 +43,20 @@ fn topics_become_what_a_file_says() {
     let pruned = "b\tunset retention.ms\t7\t-\tdone\nextra\tdelete\t-\t-\tdone\n";
     assert_eq!(apply(&node, &file, text, &["--prune", "-y"]), (Some(0), format!("{head}{pruned}"), String::new()));
     check(&node, &["topic", "list", "--no-headers"], "a\t3\t1\t0\t0 B\nb\t1\t1\t0\t0 B\n");
+}
+
+#[test]
+fn a_setting_that_is_pruned_may_have_kept_records() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto --set log.retention.hours=2").good();
+    place.words("topic create ever -c retention.ms=-1").good();
+    place.words("topic create keyed -c cleanup.policy=compact").good();
+    place.words("topic create short -c retention.ms=3600000").good();
+    let file = place.path("topics.yaml");
+    std::fs::write(&file, "topics: {ever: {}, keyed: {}, short: {}}\n").unwrap();
+    place.klog(&["topic", "apply", "--prune", "-f", file.to_str().unwrap()]).bad(1, &["Keep fewer records of ever,keyed, also"]);
+    let planned = place.words("topic config unset short retention.ms --dry-run").good();
+    assert!(planned.stdout.contains("\t7200000") && !planned.stderr.contains("might delete"), "{}{}", planned.stdout, planned.stderr);
 }
 
 #[test]
@@ -272,6 +286,7 @@ fn lines_that_are_there_can_be_measured() {
     }
     check(&node, &["topic", "list", "--no-headers"], "");
     ok(&node, &["topic", "create", "kept"], b"");
+    ok(&node, &["topic", "create", "small", "-c", "max.message.bytes=1000"], b"");
     ok(&node, &["produce", "kept"], lines(1..=10).as_bytes());
     let shown = ok(&node, &["bench", "consume", "-t", "kept"], b"");
     assert!(String::from_utf8(shown).unwrap().starts_with("10 records consumed"));
@@ -282,7 +297,9 @@ fn lines_that_are_there_can_be_measured() {
         (&["produce", "-t", "kept", "-p", "3"], 2, "--partitions is for a topic that is made"),
         (&["consume", "-t", "kept", "--size", "5"], 2, "--size is for a topic that is made"),
         (&["latency", "--rate", "0"], 2, "--rate 0"),
+        (&["produce", "--acks", "1", "-X", "enable.idempotence=true"], 2, "true needs acks=all"),
         (&["produce", "--size", "2000000", "-c", "1"], 1, "max.message.bytes"),
+        (&["produce", "-t", "small", "--size", "2000", "-c", "1000000000"], 1, "max.message.bytes"),
     ] {
         let output = klog(&node, &[&["bench"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -403,4 +420,25 @@ fn what_is_made_like_a_partition_that_moves_has_the_replicas_that_it_will_have()
         let replicas = described.lines().take(2).map(|line| line.split('\t').nth(4).unwrap().split(',').count());
         assert_eq!(replicas.collect::<Vec<_>>(), counts, "{described}");
     }
+}
+
+#[test]
+fn a_setting_of_all_brokers_says_whom_it_does_not_reach_and_what_it_costs() {
+    let place = Place::with_nodes(2);
+    let costs = |words: &str| place.words(&format!("config {words}")).good().stderr.contains("may then delete records");
+    assert!(!costs("set log.retention.ms=-1 --dry-run") && costs("set log.retention.ms=3000 --broker 2"));
+    until("it is known", LONG, || place.words("config get --broker 2").good().stdout.contains("3000").then_some(()));
+    let unset = place.words("config unset log.retention.ms").good();
+    assert!(
+        unset.stdout.contains("was not set") && unset.stderr.contains("broker 2 keeps its own log.retention.ms=3000"),
+        "{}",
+        unset.stderr
+    );
+    assert!(!costs("set log.retention.ms=-1"));
+    until("it is known", LONG, || place.words("config get --broker 1").good().stdout.contains("-1").then_some(()));
+    assert!(costs("unset log.retention.ms") && !costs("unset log.retention.ms --broker 2"));
+    assert!(place.words("config describe log.retention.ms").good().stderr.contains("these are broker 1's"));
+    // It would be shown, and clients would go on in clear.
+    place.words("config set listener.security.protocol.map=PLAINTEXT:SSL").bad(1, &["Cannot update"]);
+    place.words("quota set producer_byte_rate=1 --client-id *").bad(2, &["--client-defaults"]);
 }

@@ -1,18 +1,23 @@
 //! `klog config`: the settings of brokers, one by one and for all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, together};
 use klog::types::BrokerId;
 use serde_json::json;
 
+use super::topic::config::{for_topics, keeps_less};
 use super::topic::describe::{config_json, source_of, value_of};
 use crate::exit::Failure;
 use crate::flags::{number, setting, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
+
+/// How long a change waits for brokers to say what they have before it: one may hang, and be the reason for the change.
+const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Shows settings of every broker, or of one.
 pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -56,7 +61,14 @@ pub fn describe(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let resource = match broker(matches)? {
         Some(id) => ConfigResource::broker(id),
-        None => brokers(&session)?.into_iter().next().ok_or_else(|| Failure::failed("no_broker", "the cluster names no broker"))?,
+        None => {
+            let all = brokers(&session)?;
+            let first = all.first().ok_or_else(|| Failure::failed("no_broker", "the cluster names no broker"))?;
+            if 1 < all.len() {
+                talk.note(format!("these are broker {}'s: --broker shows another's, klog config get all of them", first.name));
+            }
+            first.clone()
+        }
     };
     let mut report = Report::new(talk, "configs", &["setting", "value", "source", "changes", "also", "about"]);
     let entries = session.wait(session.client.admin().configs_of(resource, true))?;
@@ -105,36 +117,76 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     let broker = broker(matches)?;
     let dry = talk.dry;
     let session = Session::open(matches, talk)?;
-    let resource = match broker {
-        Some(id) => ConfigResource::broker(id),
-        None => ConfigResource { kind: ConfigKind::Broker, name: String::new() },
+    let (resource, source) = match broker {
+        Some(id) => (ConfigResource::broker(id), ConfigSource::Broker),
+        None => (ConfigResource { kind: ConfigKind::Broker, name: String::new() }, ConfigSource::BrokerDefault),
     };
+    let before = settings(&session, broker);
     session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
-    // Brokers take back what nobody has ever heard of, too, and call it done.
-    let known = if changes.iter().any(|change| change.op == AlterOp::Delete) { settings(&session, broker) } else { None };
     let mut report = Report::new(talk, "configs", &["broker", "setting", "value", "result"]);
-    let result = if dry { "could be changed" } else { "changed" };
     for change in changes {
-        if known.as_ref().is_some_and(|known| !known.contains(&change.name)) {
+        let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
+        // Brokers take back what nobody has set, or ever heard of, and call it done.
+        let is_idle = change.op == AlterOp::Delete && !before.is_empty() && !entries().any(|entry| is_set_by(entry, source));
+        if is_idle && entries().next().is_none() {
             report.fail(json!({ "name": change.name }), no_setting(&change.name));
             continue;
         }
+        tell_consequences(&before, change, source, talk);
         let value = match &change.op {
             AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value),
             AlterOp::Delete => None,
         };
+        let result = match (is_idle, dry) {
+            (true, _) => "was not set",
+            (false, true) => "could be changed",
+            (false, false) => "changed",
+        };
         let of = broker.map_or_else(|| "all".to_owned(), |id| id.to_string());
-        let object = json!({ "broker": broker.map(|id| id.get()), "name": change.name, "value": value, "changed": !dry });
+        let object = json!({ "broker": broker.map(|id| id.get()), "name": change.name, "value": value, "changed": !dry && !is_idle });
         report.add(vec![of, change.name.clone(), or_dash(value), result.to_owned()], object);
     }
     report.finish()
 }
 
-/// The names of all settings that brokers have, by that broker or the first one that says them. Who may change them need not see them.
-fn settings(session: &Session, broker: Option<BrokerId>) -> Option<BTreeSet<String>> {
-    let asked = broker.map_or_else(|| brokers(session).ok(), |id| Some(vec![ConfigResource::broker(id)]))?;
-    let told = asked.into_iter().find_map(|resource| session.wait(session.client.admin().configs_of(resource, false)).ok())?;
-    Some(told.into_iter().map(|entry| entry.name).collect())
+/// The settings of that broker or of all, by their ids, as far as they say them. Who may change them need not see them.
+fn settings(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String, Vec<ConfigEntry>> {
+    let asked = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
+    let admin = session.client.admin().within(TOLD_WITHIN);
+    let told = session.wait(together(asked.iter().map(|resource| admin.configs_of(resource.clone(), false))));
+    asked.into_iter().zip(told).filter_map(|(resource, entries)| Some((resource.name, entries.ok()?))).collect()
+}
+
+fn is_set_by(entry: &ConfigEntry, source: ConfigSource) -> bool {
+    entry.source == source || entry.synonyms.iter().any(|synonym| synonym.source == source)
+}
+
+/// Says which brokers a change does not reach, and where it costs records. `source` is what it changes.
+fn tell_consequences(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &AlterConfig, source: ConfigSource, talk: Talk) {
+    let (name, mut may_delete) = (&change.name, false);
+    for (id, entries) in before {
+        match entries.iter().find(|entry| entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source) {
+            Some(own) => talk.warn(format!("broker {id} keeps its own {name}={}: klog config unset {name} --broker {id}", value_of(own))),
+            None => may_delete |= has_topics_keep_less(entries, change, source),
+        }
+    }
+    if may_delete {
+        talk.note(format!("by {name}, topics that do not set it themselves may then delete records that they have kept"));
+    }
+}
+
+/// Whether the topics of a broker with these settings keep fewer records after a change.
+fn has_topics_keep_less(entries: &[ConfigEntry], change: &AlterConfig, source: ConfigSource) -> bool {
+    let weaker: &[&str] = if change.name == "log.retention.ms" { &["log.retention.minutes", "log.retention.hours"] } else { &[] };
+    let names = [change.name.as_str()].into_iter().chain(weaker.iter().copied());
+    let found = names.filter_map(|name| entries.iter().find(|entry| entry.name == name));
+    let mut given = found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
+    let was = given.clone().next().and_then(for_topics);
+    let will_be = match &change.op {
+        AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
+        AlterOp::Delete => given.find(|synonym| synonym.source != source).and_then(for_topics),
+    };
+    change.name.strip_prefix("log.").zip(will_be.zip(was)).is_some_and(|(of_topic, (will_be, was))| keeps_less(of_topic, &will_be, &was))
 }
 
 fn no_setting(key: &str) -> Failure {

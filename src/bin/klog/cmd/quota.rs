@@ -35,6 +35,10 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let failure = Failure::usage(format!("--user '{user}' would hold back nobody: a quota names a user as they log in"));
         return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
     }
+    if text(matches, "client-id") == Some("*") {
+        let failure = Failure::usage("--client-id '*' would hold back nobody: a quota names a client id in whole");
+        return Err(failure.hint("--client-defaults is for all").into());
+    }
     let of = somebody(matches)?;
     alter(&Session::open(matches, talk)?, talk, &of, &limits)
 }

@@ -14,7 +14,7 @@ use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::topic::config::{is_same, keeps_less};
+use crate::cmd::topic::config::{is_same, keeps_less, may_keep_less};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
@@ -48,6 +48,8 @@ enum Step {
         topic: TopicName,
         name: String,
         from: Option<String>,
+        /// Than with what it inherits then.
+        keeps_less: bool,
     },
     Delete {
         topic: TopicName,
@@ -214,7 +216,8 @@ fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prun
     }
     let own = entries.iter().filter(|entry| entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name));
     for entry in own.filter(|_| prune) {
-        steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone() });
+        let keeps_less = may_keep_less(entry, &AlterOp::Delete);
+        steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone(), keeps_less });
     }
     steps
 }
@@ -317,6 +320,7 @@ impl Step {
     /// Whether it has the brokers delete records that they would have kept.
     fn keeps_less(&self) -> bool {
         matches!(self, Step::Set { name, from: Some(from), to, .. } if keeps_less(name, to, from))
+            || matches!(self, Step::Unset { keeps_less: true, .. })
     }
 
     fn topic(&self) -> &str {

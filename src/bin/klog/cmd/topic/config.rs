@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 use klog::config::Scope;
 use serde_json::json;
 
@@ -152,20 +152,20 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
             continue;
         };
         let (to, mut object) = (changed(entry, &change.op), config_json(entry));
-        let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
-        // What is not said, or in other units, may be less.
-        if to
-            .as_deref()
-            .filter(|to| change.op != AlterOp::Delete || !to.contains(' '))
-            .map_or(DELETING.contains(&name), |to| keeps_less(name, to, is))
-        {
-            talk.note(format!("{topic} might delete records that it keeps with {name}={is}"));
+        if may_keep_less(entry, &change.op) {
+            talk.note(format!("{topic} might delete records that it keeps with {}={}", entry.name, value_of(entry)));
         }
         object["to"] = json!(to);
         let to = to.unwrap_or_else(|| "(the brokers')".to_owned());
         report.add(vec![entry.name.clone(), value_of(entry), source_of(entry.source).to_owned(), to], object);
     }
     report.finish()
+}
+
+/// Whether a change has a topic delete records that it keeps. A value that the broker does not say may be a lower one.
+pub fn may_keep_less(entry: &ConfigEntry, op: &AlterOp) -> bool {
+    let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
+    changed(entry, op).map_or(DELETING.contains(&name), |to| keeps_less(name, &to, is))
 }
 
 /// The value that a setting would have; `None` where the broker does not say which one it falls back on.
@@ -181,11 +181,20 @@ fn changed(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
     Some(list.join(","))
 }
 
-/// What a topic would take from the brokers. Some of their settings count in other units, and are named with it.
+/// What a topic would take from the brokers.
 fn inherited(entry: &ConfigEntry) -> Option<String> {
-    let next = entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some())?;
-    let unit = next.name.rsplit('.').next().filter(|last| matches!(*last, "hours" | "minutes"));
-    Some([next.value.as_deref(), unit].into_iter().flatten().collect::<Vec<_>>().join(" "))
+    entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some()).and_then(for_topics)
+}
+
+/// The value of a broker's setting as a topic has it: some count in other units than milliseconds.
+pub fn for_topics(synonym: &ConfigSynonym) -> Option<String> {
+    let unit_ms = match synonym.name.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => return synonym.value.clone(),
+    };
+    // Below 0 there is no limit.
+    Some(synonym.value.as_ref()?.trim().parse::<i64>().ok()?.saturating_mul(unit_ms).max(-1).to_string())
 }
 
 /// Whether these settings are of after the change. A broker may write a value in its own way, which looks like another one.
