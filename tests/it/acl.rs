@@ -12,7 +12,7 @@ use klog::wire::error::ErrorCode;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use tempfile::TempDir;
 
-use crate::cli_records::ok;
+use crate::cli_records::{klog, ok};
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 use crate::trio::Nodes;
@@ -329,4 +329,20 @@ fn a_group_is_described_to_who_may_not_see_a_topic_that_it_only_waits_for() {
     until("it is a member", LONG, || (raw.call(1, &join).error_code == 0).then_some(()));
     crate::cli_records::ok(&node, &["acl", "add", "all", "--user", "*", "-t", "later", "--deny"], b"");
     crate::cli_records::ok(&node, &["group", "describe", "g"], b"");
+}
+
+#[test]
+fn rules_of_other_clients_are_shown_as_what_they_are_and_removed_as_they_are_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::open(&folder.path().join("data"), &["--set", AUTHORIZER, "--set", "super.users=User:ANONYMOUS"]);
+    let (resource_name, principal, host) = ("secret*".into(), "Group:ops".into(), "*".into());
+    let deny = RequestCreation { resource_type: 2, resource_name, principal, host, operation: 3, permission_type: 2, ..<_>::default() };
+    Raw::connect(node.address()).unwrap().call(3, &CreateAclsRequest { creations: vec![deny] });
+    let shown = b"Group:ops\tdeny\tread\ttopic\tsecret\\*\t*\n";
+    assert_eq!(ok(&node, &["acl", "list", "--user", "Group:ops", "--no-headers"], b""), shown);
+    let remove = ["acl", "remove", "--user", "Group:ops", "--user", "bob", "-t", "secret\\*", "-t", "secret*", "-y", "--no-headers"];
+    let removed = klog(&node, &remove, b"");
+    let stderr = String::from_utf8_lossy(&removed.stderr);
+    assert_eq!((removed.status.code(), &removed.stdout[..]), (Some(1), &shown[..]), "{stderr}");
+    assert!(stderr.contains("no such rule for User:bob") && stderr.contains("no such rule for topic 'secret*'"), "{stderr}");
 }

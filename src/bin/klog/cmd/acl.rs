@@ -29,7 +29,7 @@ pub fn list(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let (kind, name) = (Some(*kind), Some((*name).to_owned()));
             is_within || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
         };
-        (users.is_empty() || everybody || users.contains(&acl.rule.principal)) && (things.is_empty() || things.iter().any(is_about))
+        (users.is_empty() || everybody || users.iter().any(|user| is_for(acl, user))) && (things.is_empty() || things.iter().any(is_about))
     };
     let session = Session::open(matches, talk)?;
     let acls = session.wait(session.client.admin().describe_acls())?;
@@ -121,9 +121,8 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(Failure::usage("which rules?").hint("--user, --topic, --group, --txn-id, --cluster, or --all of them").into());
     }
     let is_meant = |acl: &Acl| {
-        let is_about = |(kind, name): &(ResourceKind, &str)| *kind == acl.kind && pattern(name) == (acl.name.as_str(), acl.pattern);
-        (users.is_empty() || users.contains(&acl.rule.principal))
-            && (things.is_empty() || things.iter().any(is_about))
+        (users.is_empty() || users.iter().any(|user| is_for(acl, user)))
+            && (things.is_empty() || things.iter().any(|thing| names(acl, thing)))
             && (operations.is_empty() || operations.contains(&acl.rule.operation))
             && host.is_none_or(|host| host == acl.rule.host)
             && (!only_deny || acl.rule.permission == Permission::Deny)
@@ -136,6 +135,14 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(failure.hint("klog acl list shows what there is").into());
     }
     let mut report = Report::new(talk, "acls", HEADERS);
+    // A name that is mistyped beside others would keep its rights without a word.
+    let unknown = |what: String| Failure::failed("unknown_acl", format!("there is no such rule for {what}"));
+    for user in users.iter().filter(|user| !acls.iter().any(|acl| is_for(acl, user))) {
+        report.fail(json!({ "principal": user }), unknown(user.clone()));
+    }
+    for (kind, name) in things.iter().filter(|thing| !acls.iter().any(|acl| names(acl, thing))) {
+        report.fail(json!({ "resource": kind.name(), "name": name }), unknown(format!("{} '{name}'", kind.name())));
+    }
     if talk.dry {
         acls.iter().for_each(|acl| add_row(&mut report, acl));
         return report.finish();
@@ -156,6 +163,25 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn principals(matches: &ArgMatches) -> Vec<String> {
     let principal = |user: &str| if user.starts_with(USER) { user.to_owned() } else { format!("{USER}{user}") };
     texts(matches, "user").into_iter().map(principal).collect()
+}
+
+/// Whether a rule names that one of [`principals`]. Other clients make rules for principals that are no users, such as `Group:ops`.
+fn is_for(acl: &Acl, principal: &str) -> bool {
+    principal == acl.rule.principal || principal.strip_prefix(USER) == Some(&acl.rule.principal)
+}
+
+/// Whether a rule names just that one of [`things`].
+fn names(acl: &Acl, (kind, name): &(ResourceKind, &str)) -> bool {
+    *kind == acl.kind && *name == shown_name(acl)
+}
+
+/// Other clients can end a whole name with a star, which then stands for nothing but itself, and is written `\*`.
+fn shown_name(acl: &Acl) -> String {
+    match (acl.pattern, pattern(&acl.name)) {
+        (PatternType::Prefixed, _) => format!("{}{ANY}", acl.name),
+        (PatternType::Literal, (beginning, PatternType::Prefixed)) => format!("{beginning}\\{ANY}"),
+        (PatternType::Literal, (name, PatternType::Literal)) => name.to_owned(),
+    }
 }
 
 /// What is named, as it was typed.
@@ -184,8 +210,7 @@ fn pattern(name: &str) -> (&str, PatternType) {
 
 fn add_row(report: &mut Report, acl: &Acl) {
     let user = acl.rule.principal.strip_prefix(USER).unwrap_or(&acl.rule.principal).to_owned();
-    let star = if acl.pattern == PatternType::Prefixed { ANY } else { "" };
-    let name = format!("{}{star}", acl.name);
+    let name = shown_name(acl);
     let Rule { operation, permission, host, .. } = &acl.rule;
     let words = [permission.name(), operation.name(), acl.kind.name()].map(str::to_owned);
     report.add([&[user][..], &words, &[name, host.clone()]].concat(), object(acl));
