@@ -609,6 +609,19 @@ fn access_rules_keep_no_node_from_starting_and_none_goes_with_what_they_hide() {
     place.ended("decommission 3 -y").bad(1, &["node 3 has replicas of topics that access rules hide"]);
 }
 
+/// A rolling restart goes by the same figures.
+#[test]
+fn access_rules_hide_nothing_from_the_status() {
+    let place = Place::new();
+    place.cluster("up -d --port auto --set authorizer.class.name=StandardAuthorizer --set allow.everyone.if.no.acl.found=true").good();
+    place.words("topic create secret --assign 3").good();
+    place.words("acl add all --user alice -t secret --cluster").good();
+    until("it is hidden", LONG, || (!place.words("topic list").good().stdout.contains("secret")).then_some(()));
+    assert!(place.cluster("status").good().stdout.contains("controller"));
+    assert!(place.cluster("stop 3").good().stderr.contains("partitions of 'secret' have no replica on a node that runs"));
+    assert_eq!(place.status()["under_replicated"], 1);
+}
+
 #[test]
 fn topics_of_a_description_are_made_through_a_node_that_is_not_cut_off() {
     let place = Place::with_nodes(3);

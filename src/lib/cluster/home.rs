@@ -234,13 +234,10 @@ impl Home {
 
     /// The cluster's secret. Where the file is gone the nodes that run still know it; where none run it is made now.
     pub fn secret(&self) -> Result<String, ClusterError> {
-        let path = self.folder.join(SECRET);
-        match fs::read_to_string(&path) {
-            Ok(secret) if !secret.trim().is_empty() => return Ok(secret.trim().to_owned()),
-            Ok(_) => (),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => (),
-            Err(error) => return Err(at(&path)(error)),
+        if let Some(secret) = self.written_secret()? {
+            return Ok(secret);
         }
+        let path = self.folder.join(SECRET);
         let mut noise = [0; 32];
         getrandom::fill(&mut noise).map_err(|error| at(&path)(io::Error::other(error)))?;
         let new = || noise.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -248,6 +245,16 @@ impl Home {
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path).map_err(at(&path))?;
         file.write_all(secret.as_bytes()).map_err(at(&path))?;
         Ok(secret)
+    }
+
+    /// The same for who only looks, and writes nothing.
+    pub(super) fn written_secret(&self) -> Result<Option<String>, ClusterError> {
+        let path = self.folder.join(SECRET);
+        match fs::read_to_string(&path) {
+            Ok(secret) => Ok(Some(secret.trim().to_owned()).filter(|secret| !secret.is_empty())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(at(&path)(error)),
+        }
     }
 
     /// Removes what is kept here beside the nodes' data, and the folder if that was all. What somebody else put there stays.

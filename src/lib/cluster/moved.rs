@@ -42,9 +42,9 @@ pub fn is_new_copy(home: &Home) -> bool {
     state.and_then(|state| written_for(home, &state)).is_some_and(|before| before.is_dir())
 }
 
-/// The folder for which the state was written, where that is another one. The nodes' logs lie in it, wherever their data are.
+/// The folder for which the state was written, where that is another one.
 fn written_for(home: &Home, state: &ClusterState) -> Option<PathBuf> {
-    let before = state.nodes.first()?.log.parent()?;
+    let before = state.folder()?;
     // One folder may go by several names.
     let is_here = before == home.folder() || File::open(before).is_ok_and(|before| is_same(&before, home.folder()));
     (!is_here).then(|| before.to_owned())

@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{NodeState, Topic};
+use super::{ClusterState, Home, NodeState, Topic};
 use crate::client::peer::{self, Door, Lane, PeerConnection, PeerError, Secret};
 use crate::client::{ClientConfig, ClientError, Connection, try_together};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic as AskedTopic};
+use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic as AskedTopic};
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
 use crate::wire::codec::Records;
@@ -30,6 +30,8 @@ const REQUEST_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(2);
 /// The newest version in which topics have names alone.
 const PRODUCE_VERSION_MAX: i16 = 12;
+/// The version in which a node is asked what there is.
+const METADATA_VERSION: i16 = 12;
 /// The version in which a node is asked for topics.
 const CREATE_VERSION: i16 = 7;
 /// The version in which a node is asked for the topic's removal.
@@ -59,6 +61,39 @@ impl Address {
     /// Of a node.
     pub fn of(node: &NodeState) -> Address {
         Address { id: node.id(), at: node.address(), inside: node.internal_address() }
+    }
+}
+
+/// The way to a node that lets clients in, for questions about all of its cluster.
+pub enum Informant {
+    /// With the cluster's secret: access rules hide nothing.
+    Inside(PeerConnection),
+    /// Where that is gone, or not the node's.
+    Client(Box<Connection>),
+}
+
+impl Informant {
+    /// `None` where the node does not let a client in within `patience`.
+    pub async fn of(state: &ClusterState, node: &NodeState, patience: Duration) -> Option<Informant> {
+        let client = Box::new(connect(&node.address(), patience).await.ok()?);
+        let Some(Ok(Some(secret))) = state.folder().map(|folder| Home::at(folder).written_secret()) else {
+            return Some(Informant::Client(client));
+        };
+        let inside = connect_inside(&node.internal_address(), node.id(), &secret, patience).await;
+        Some(inside.map_or(Informant::Client(client), Informant::Inside))
+    }
+
+    /// Asks in a version that every node has. The caller has the deadline.
+    pub async fn ask<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
+        match self {
+            Informant::Inside(connection) => connection.call(version, request).await.ok(),
+            Informant::Client(connection) => connection.call(request).await.ok(),
+        }
+    }
+
+    /// All topics.
+    pub async fn metadata(&self) -> Option<MetadataResponse> {
+        self.ask(METADATA_VERSION, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await
     }
 }
 

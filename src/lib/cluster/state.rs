@@ -241,6 +241,11 @@ impl ClusterState {
         }
     }
 
+    /// The folder that it is the state of. The nodes' logs lie in it, wherever their data are.
+    pub(super) fn folder(&self) -> Option<&Path> {
+        self.nodes.first()?.log.parent()
+    }
+
     /// The folder of the data folders.
     pub fn data_folder(&self) -> Option<&Path> {
         self.nodes.first()?.data.parent()

@@ -7,18 +7,21 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use super::probe::{self, Address};
+use super::probe::Informant;
 use super::{ClusterState, NodeState, State};
+use crate::client::together;
 use crate::types::BrokerId;
-use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use crate::wire::api::k03_metadata::MetadataResponse;
 use crate::wire::api::k55_describe_quorum::{DescribeQuorumRequest, RequestPartition, RequestTopic, ResponsePartition};
 
 /// How long a node may take to answer before it counts as silent.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The topic under which the quorum's log is described.
 const METADATA_TOPIC: &str = "__cluster_metadata";
+/// The version in which that is asked.
+const QUORUM_VERSION: i16 = 1;
 /// Bytes of a block, as the file system counts them.
 const BLOCK_BYTES: u64 = 512;
 
@@ -119,10 +122,9 @@ pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
     let running: Vec<&NodeState> = state.nodes.iter().filter(|node| node.state() == State::Running).collect();
     let asked = async {
         let node = running.iter().find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
-        let connection = probe::connect(&Address::of(node).at, PATIENCE).await.ok()?;
-        connection.call(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await.ok()
+        Informant::of(state, node, PATIENCE).await?.metadata().await
     };
-    let Ok(Some(metadata)) = tokio::time::timeout(PATIENCE, asked).await else { return Vec::new() };
+    let Ok(Some(metadata)) = timeout(PATIENCE, asked).await else { return Vec::new() };
     let is_gone = |replica: &i32| gone.iter().any(|id| id.get() == *replica);
     let serves = |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
     let is_stranded = |replicas: &[i32]| replicas.iter().any(is_gone) && !replicas.iter().any(serves);
@@ -133,16 +135,11 @@ pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
 /// The word of the node that knows most: the newest term, then the longest committed log. One that is cut off lives in an older one.
 async fn ask(state: &ClusterState) -> (Option<Said>, BTreeMap<BrokerId, bool>) {
     let running = state.nodes.iter().filter(|node| node.state() == State::Running);
-    let mut asked = JoinSet::new();
-    for address in running.map(Address::of) {
-        asked.spawn(async move {
-            // The connection has its own limits; together they may be longer than anybody looks at an empty screen.
-            let said = tokio::time::timeout(2 * PATIENCE, ask_one(&address.at)).await;
-            (address.id, said.ok().flatten())
-        });
-    }
+    // The connection has its own limits; together they may be longer than anybody looks at an empty screen.
+    let ask = |node| async move { (NodeState::id(node), timeout(2 * PATIENCE, ask_one(state, node)).await.ok().flatten()) };
+    let asked: Vec<_> = running.map(ask).collect();
     let (mut best, mut answered) = (None::<Said>, BTreeMap::new());
-    for (id, said) in asked.join_all().await {
+    for (id, said) in together(asked).await {
         answered.insert(id, said.is_some());
         let Some(said) = said else { continue };
         if best.as_ref().is_none_or(|best| said_at(best) < said_at(&said)) {
@@ -156,13 +153,13 @@ fn said_at(said: &Said) -> (i32, i64) {
     said.quorum.as_ref().map_or((-1, -1), |quorum| (quorum.leader_epoch, quorum.high_watermark))
 }
 
-async fn ask_one(address: &str) -> Option<Said> {
-    let connection = probe::connect(address, PATIENCE).await.ok()?;
-    let metadata = connection.call(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await.ok()?;
+async fn ask_one(state: &ClusterState, node: &NodeState) -> Option<Said> {
+    let informant = Informant::of(state, node, PATIENCE).await?;
+    let metadata = timeout(PATIENCE, informant.metadata()).await.ok()??;
     // Without a controller the node goes on looking for one, and what it knows itself counts all the same.
     let topic = RequestTopic { topic_name: METADATA_TOPIC.to_owned(), partitions: vec![RequestPartition { partition_index: 0 }] };
     let request = DescribeQuorumRequest { topics: vec![topic] };
-    let quorum = tokio::time::timeout(PATIENCE, connection.call(&request)).await.ok().and_then(Result::ok);
+    let quorum = timeout(PATIENCE, informant.ask(QUORUM_VERSION, &request)).await.ok().flatten();
     let quorum = quorum.and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
     Some(Said { quorum: quorum.filter(|partition| partition.error_code == 0), metadata })
 }

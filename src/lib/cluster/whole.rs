@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use super::probe::{self, Address};
+use super::probe::Informant;
 use super::{ClusterState, Partitions, Status};
 use crate::wire::api::k43_elect_leaders::ElectLeadersRequest;
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How long replicas are waited for before leaders are spread, and that itself. Whoever takes longer is left to the controller's next check.
 const SPREAD_WITHIN: Duration = Duration::from_secs(3);
+/// The version in which a node is asked for that.
+const ELECT_VERSION: i16 = 2;
 
 /// Waits until every partition has a leader and all its replicas in sync. The error is how they were last, where a node said it.
 pub async fn until_whole(state: &ClusterState, within: Duration) -> Result<(), Option<Partitions>> {
@@ -32,7 +34,8 @@ pub async fn spread_leaders(state: &ClusterState) {
     let is_off = settings.filter_map(|set| set.get("auto.leader.rebalance.enable")).any(|value| value.trim().eq_ignore_ascii_case("false"));
     let (false, [any, _, ..]) = (is_off, &state.nodes[..]) else { return };
     let _ = until_whole(state, SPREAD_WITHIN).await;
-    if let Ok(connection) = probe::connect(&Address::of(any).at, SPREAD_WITHIN).await {
-        let _ = connection.call(&ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() }).await;
+    if let Some(informant) = Informant::of(state, any, SPREAD_WITHIN).await {
+        let request = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
+        let _ = tokio::time::timeout(SPREAD_WITHIN, informant.ask(ELECT_VERSION, &request)).await;
     }
 }
