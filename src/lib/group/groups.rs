@@ -133,9 +133,9 @@ impl Groups {
             Event::Cluster(cluster) => {
                 let rights_changed = self.cluster.rights != cluster.rights;
                 let changed = cluster.changed_since(&self.cluster);
-                self.cluster = cluster;
+                let before = std::mem::replace(&mut self.cluster, cluster);
                 let (groups, mut turn) = self.split(now, out);
-                groups.values_mut().for_each(|group| group.cluster_changed(&mut turn, &changed, rights_changed));
+                groups.values_mut().for_each(|group| group.cluster_changed(&mut turn, &before, &changed, rights_changed));
             }
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
             Event::EndTransaction(ticket, end) => self.split(now, out).1.append_marker(ticket, end),

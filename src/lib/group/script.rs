@@ -190,7 +190,10 @@ impl Stage {
                 }
                 cluster.rights = words.maybe("may").map(rights);
                 self.cluster = Arc::new(cluster);
-                self.step(Event::Cluster(self.cluster.clone()));
+                match words.maybe("amid") {
+                    Some("restart") => self.restart(),
+                    _ => self.step(Event::Cluster(self.cluster.clone())),
+                }
             }
             "delete" => {
                 let ticket = self.ticket(words.at(1));
@@ -360,7 +363,7 @@ impl Stage {
             instance: words.maybe("instance").map(InstanceId::new),
             rack: None,
             client_id: "c".into(),
-            client_host: "/127.0.0.1".into(),
+            client_host: words.text("host", "/127.0.0.1").into(),
             user: words.text("user", "u").into(),
             rebalance_timeout_ms: words.maybe("rebalance").map(|ms| ms.parse().expect("ms")).or(joins.then_some(60_000)),
             topics: words.maybe("topics").map(list),

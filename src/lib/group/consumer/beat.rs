@@ -242,10 +242,15 @@ impl Group {
         };
         let tells_all = purpose == Purpose::Join || beat.is_full();
         let (holds, user) = (beat.holds.clone(), beat.user.clone());
+        let saw = consumers.seen_as_another(&place, &beat, turn.cluster);
+        let assignor = beat.assignor.as_ref().map(|_| consumers.assignor(&turn.rules.assignors));
         let (id, reads_anew) =
             consumers.enter(&group, turn, place, records, |known| if beat.is_news(known) { Some(beat.told(known.clone())) } else { None });
-        let sees_others = consumers.meet(&id, user, turn.cluster);
-        let has_more = consumers.step(&group, turn, &id, reads_anew || sees_others, Holds(holds.as_ref()), records);
+        consumers.members.get_mut(&id).expect("it was just entered").user = Some(user);
+        let is_dealt_anew = reads_anew
+            || saw.is_some_and(|saw| Some(saw) != consumers.members.get(&id).map(|member| consumers.seen_by(member, turn.cluster)))
+            || assignor.is_some_and(|before| before != consumers.assignor(&turn.rules.assignors));
+        let has_more = consumers.step(&group, turn, &id, is_dealt_anew, Holds(holds.as_ref()), records);
         let rules = turn.cluster.rules_of(&group);
         let (epoch, is_late) = (consumers.assigned_epoch, consumers.epoch != consumers.assigned_epoch);
         let member = consumers.members.get_mut(&id).expect("it was just entered");
@@ -387,12 +392,11 @@ impl Consumers {
         (id, reads_anew || leaves_more)
     }
 
-    /// Takes note of who a member is. Returns whether its pattern may mean other topics by that.
-    fn meet(&mut self, id: &MemberId, user: Arc<str>, cluster: &ClusterView) -> bool {
-        let member = self.members.get_mut(id).expect("it was just entered");
-        let is_known = member.user.as_ref() == Some(&user);
-        member.user = Some(user);
-        !is_known && cluster.rights.is_some() && member.says.pattern.is_some()
+    /// What the member in that place has read, where its pattern may mean other topics now: it reports as another user, or from elsewhere.
+    fn seen_as_another(&self, place: &Place, beat: &Beat, cluster: &ClusterView) -> Option<Vec<String>> {
+        let (Place::Known(id) | Place::New(id) | Place::Returned { before: id, .. }) = place;
+        let member = self.members.get(id).filter(|member| cluster.rights.is_some() && member.says.pattern.is_some())?;
+        (member.user.as_ref() != Some(&beat.user) || member.says.client_host != beat.client_host).then(|| self.seen_by(member, cluster))
     }
 
     /// Brings a member on its way: a new epoch if it reads other topics, a new target if one is due, and what can be given or has to go.

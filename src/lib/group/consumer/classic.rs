@@ -145,10 +145,7 @@ impl Group {
 
     /// Whether only members of the classic protocol are left, and the group may go back to it.
     pub(super) fn can_downgrade(&self, turn: &Turn<'_>) -> bool {
-        let Some(consumers) = self.consumers.as_ref().filter(|consumers| !consumers.is_empty()) else { return false };
-        turn.rules.migration.downgrades
-            && consumers.count() <= turn.rules.members_max
-            && consumers.members.values().all(|member| member.says.classic.is_some())
+        self.consumers.as_ref().is_some_and(|consumers| consumers.can_downgrade(turn))
     }
 
     /// Makes it a classic group again, which rebalances at once.
@@ -274,6 +271,8 @@ impl Group {
         };
         let (id, reads_anew) = consumers.enter(&group, turn, place, records, |known| (*known != says).then(|| says.clone()));
         let holds = slots(subscription.owned, turn.cluster);
+        // A group that goes back rebalances anyway, and its epoch becomes the generation in which the others commit until then.
+        let reads_anew = reads_anew && !consumers.can_downgrade(turn);
         consumers.step(&group, turn, &id, reads_anew, Holds(Some(&holds)), records);
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, turn, session_timeout_ms);
@@ -336,6 +335,12 @@ impl Group {
 }
 
 impl Consumers {
+    fn can_downgrade(&self, turn: &Turn<'_>) -> bool {
+        turn.rules.migration.downgrades
+            && (1..=turn.rules.members_max).contains(&self.count())
+            && self.members.values().all(|member| member.says.classic.is_some())
+    }
+
     /// Whether each partition that somebody is subscribed to is owned by one of these.
     fn has_all_given(&self, cluster: &ClusterView) -> bool {
         let is_read = |name, slot| {

@@ -204,6 +204,11 @@ impl Consumers {
         preferred.or(assignors.first().copied()).unwrap_or(Assignor::Uniform)
     }
 
+    /// The topics that a member reads in that cluster.
+    fn seen_by(&self, member: &Consumer, cluster: &ClusterView) -> Vec<String> {
+        self.subscriptions.of(&member.says, |topic| member.sees(topic, cluster)).map(str::to_owned).collect()
+    }
+
     /// Whether access rules decide what patterns give, and no member reads any of these topics.
     fn are_hidden(&self, topics: &[TopicName], cluster: &ClusterView) -> bool {
         let reads = |member: &Consumer, topic: &str| {
@@ -468,12 +473,15 @@ impl Group {
         self.state_since.get_or_insert(turn.now.wall);
     }
 
-    /// These topics came, went or grew, and members may see others than before.
-    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, changed: &[TopicName], rights_changed: bool) {
+    /// These topics came, went or grew since the cluster was as `before`, and members may see others.
+    pub(super) fn cluster_changed(&mut self, turn: &mut Turn<'_>, before: &ClusterView, changed: &[TopicName], rights_changed: bool) {
         let Some(consumers) = self.consumers.as_mut().filter(|consumers| !consumers.is_empty()) else { return };
-        let was_hidden = consumers.are_hidden(changed, turn.cluster);
+        // Which topics changed before this coordinator's time is not known.
+        let was_hidden = consumers.are_hidden(changed, turn.cluster) && consumers.subscriptions.hash(before) == consumers.topics_hash;
+        let mut matching = consumers.members.values().filter(|member| member.says.pattern.is_some());
+        let sees_others =
+            rights_changed && matching.any(|member| consumers.seen_by(member, before) != consumers.seen_by(member, turn.cluster));
         consumers.subscriptions.refresh(turn.cluster, changed);
-        let sees_others = rights_changed && consumers.subscriptions.has_patterns();
         let hash = consumers.subscriptions.hash(turn.cluster);
         if !sees_others && hash == consumers.topics_hash {
             return;
