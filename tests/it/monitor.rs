@@ -7,6 +7,7 @@ use std::os::fd::IntoRawFd as _;
 
 use klog::broker::{ClusterConfig, Server, ServerConfig};
 use klog::client::peer::Secret;
+use klog::wire::api::k45_alter_partition_reassignments::{AlterPartitionReassignmentsRequest, RequestPartition, RequestTopic};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::cli_records::{lines, ok};
@@ -156,6 +157,39 @@ async fn what_a_node_does_not_know_is_not_told_as_well() {
     until("bytes count before the answer", LONG, || (!page(0).contains("bytesin_total 0\n")).then_some(()));
     let alone = until("there is no controller", LONG, || Some(page(0)).filter(|page| page.contains("klog_has_controller 0\n")));
     assert!(!alone.contains("kafka_brokers") && !alone.contains("underreplicated") && !alone.contains("in_sync_replica"), "{alone}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_a_coordinator_that_cannot_load_nor_a_move_falsifies_other_figures() {
+    let mut nodes = Nodes::prepare(3, &["offsets.topic.num.partitions=2", "min.insync.replicas=2"], "127.0.0.1");
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.begin(1..=3).await;
+    let (brokers, address) = (nodes.server(2).address().to_string(), nodes.server(2).http_address().unwrap().to_string());
+    let klog = |words: &str| {
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+            .args(["-b", &brokers])
+            .args(words.split(' '))
+            .output()
+            .unwrap()
+            .status
+            .success()
+    };
+    let shows = |text: &str| until(text, LONG, || get(&address, "/metrics").1.contains(text).then_some(()));
+    // These two groups fall to different partitions.
+    for words in ["topic create t --assign 2", "group reset a -t t --to 0 -y", "topic replicas __consumer_offsets --assign 2:1,3:2 -y"] {
+        assert!(klog(words), "{words}");
+    }
+    until("the preferred ones lead", LONG, || klog("cluster elect").then_some(()));
+    assert!(klog("group reset a -t t --to 0 -y") && klog("group reset b -t t --to 0 -y"));
+    shows("leadercount 2\n");
+    nodes.kill(3);
+    shows("leadercount 3\n");
+    shows("kafka_consumergroup_members{consumergroup=\"b\"}");
+    let partitions = vec![RequestPartition { partition_index: 0, replicas: Some(vec![2, 3]) }];
+    let moving = AlterPartitionReassignmentsRequest { topics: vec![RequestTopic { name: "t".into(), partitions }], ..<_>::default() };
+    nodes.ask(2, 0, &moving).await;
+    shows("kafka_topic_partition_replicas{topic=\"t\",partition=\"0\"} 2\n");
+    shows("underreplicatedpartitions 1\n");
 }
 
 #[test]

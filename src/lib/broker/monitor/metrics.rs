@@ -14,11 +14,11 @@ use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::ApiKey;
 
 /// All of it.
-pub async fn page(node: &Arc<Node>) -> String {
+pub fn page(node: &Arc<Node>) -> String {
     let mut page = Page::default();
     cluster(node, &mut page);
     partitions(node, &mut page);
-    groups(node, &mut page).await;
+    groups(node, &mut page);
     node.meter.iter().for_each(|meter| requests(meter, &mut page));
     process(&mut page);
     page.0
@@ -74,7 +74,8 @@ fn cluster(node: &Node, page: &mut Page) {
         // Others count what was given to them meanwhile.
         if partition.leader == Some(me) && !node.quorum.is_cut_off() {
             led += 1;
-            under_replicated += u32::from(partition.isr.len() < partition.replicas.len());
+            // As in Kafka, a replica that a move brings is not missed.
+            under_replicated += u32::from(partition.isr.len() + partition.adding.len() < partition.replicas.len());
         }
     }
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();
@@ -120,8 +121,8 @@ fn partitions(node: &Node, page: &mut Page) {
 }
 
 /// Positions of groups. How far they are behind is told where the partition has a replica here that is in sync: any other knows no end.
-async fn groups(node: &Arc<Node>, page: &mut Page) {
-    let read = node.read_groups(|groups| {
+fn groups(node: &Arc<Node>, page: &mut Page) {
+    let found = node.read_loaded_groups(|groups| {
         let one = |listed: Listed| {
             let name: &str = &listed.group;
             let position = |(topic, partition, at): (&TopicName, PartitionIndex, &Committed)| {
@@ -131,8 +132,6 @@ async fn groups(node: &Arc<Node>, page: &mut Page) {
         };
         groups.list().map(one).collect::<Vec<_>>()
     });
-    // Coordinators that still read their partitions have nothing to say yet.
-    let found = read.await.unwrap_or_default();
     let [mut members, mut positions, mut lags, mut unknown]: [Samples; 4] = Default::default();
     let image = node.metadata.image();
     let is_in_sync = |tp: &TopicPartition| {

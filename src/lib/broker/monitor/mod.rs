@@ -161,7 +161,7 @@ fn asked_by(head: &[u8]) -> (&[u8], &[u8]) {
 async fn answer(mut stream: TcpStream, head: &[u8], node: Arc<Node>) -> std::io::Result<()> {
     let (method, path) = asked_by(head);
     let (status, body) = match (method, path) {
-        (b"GET" | b"HEAD", b"/metrics") => ("200 OK", metrics::page(&node).await),
+        (b"GET" | b"HEAD", b"/metrics") => ("200 OK", metrics::page(&node)),
         (b"GET" | b"HEAD", b"/healthz") => ("200 OK", "ok\n".to_owned()),
         (b"GET" | b"HEAD", b"/readyz") => match unready(&node) {
             None => ("200 OK", "ok\n".to_owned()),
