@@ -162,10 +162,12 @@ impl Log {
     }
 
     /// Appends batches as their leader stored them: offsets and epochs are theirs, and there may be gaps, which compaction leaves. Those
-    /// before a bad one stay; a last one that is cut off is left alone.
-    pub fn append_as_follower(&mut self, batches: &[u8], now: WallMs) -> Result<(), AppendError> {
+    /// before a bad one stay; a last one that is cut off is left alone. No checksum covers a batch's offset and epoch, so one is bad, too,
+    /// that is of a later epoch than the `leader`'s, or leaps over the one behind it.
+    pub fn append_as_follower(&mut self, batches: &[u8], leader: LeaderEpoch, now: WallMs) -> Result<(), AppendError> {
         self.end_cut(now)?;
-        for batch in split_batches(batches) {
+        let mut batches = split_batches(batches).peekable();
+        while let Some(batch) = batches.next() {
             let batch = match batch {
                 Err(RecordError::Truncated) => return Ok(()),
                 whole => whole?,
@@ -173,7 +175,8 @@ impl Log {
             batch.check_crc()?;
             let header = batch.header();
             let (first, last) = (header.base_offset, header.last_offset());
-            if first < 0 || last < first {
+            let leaps = self.end.get() < first && matches!(batches.peek(), Some(Ok(next)) if next.header().base_offset <= last);
+            if first < 0 || last < first || leaps || leader.get() < header.leader_epoch {
                 return Err(AppendError::NotNext { first, end: self.end });
             }
             let marker = marker_of(header, batch.bytes());
@@ -276,7 +279,6 @@ impl Log {
         };
         let some = 0 < bytes_len;
         some && (full
-            || active.is_cut
             || topic.age_ms_max() - self.append_jitter_ms() < age
             || active.is_full_for(last, self.gathered.batches.len(), topic.segment_index_bytes))
     }

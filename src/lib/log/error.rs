@@ -110,7 +110,7 @@ pub enum AppendError {
         /// The newest one seen.
         current: i32,
     },
-    /// A copied batch lies before the log's end.
+    /// A copied batch cannot be the log's next, by its offsets or its epoch.
     #[error("a batch from offset {first} was copied to a log that ends at {end}")]
     NotNext {
         /// The batch's base offset.

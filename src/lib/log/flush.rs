@@ -263,7 +263,7 @@ mod tests {
         synced(&mut log, &plain, 1);
         log.roll(NOW).expect("rolls");
         assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
-        // The second time it is a segment that was closed and synced before, and that the append behind the cut closes anew.
+        // The second time it is a segment that was closed and synced before, and that the cut closes anew.
         for end in [offset(6), offset(5)] {
             let (segments_count, others) = synced(&mut log, &plain, 1);
             assert_eq!((segments_count, log.sealed_end()), (2, end));

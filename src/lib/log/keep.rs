@@ -28,7 +28,7 @@ const EXPIRY_LOOKS: u64 = 144;
 pub(super) enum Cut {
     /// None is under way.
     Done,
-    /// Epochs and producers may speak of what is gone.
+    /// Epochs and producers may speak of what is gone, or the segment that was cut is not closed.
     Begun,
     /// Some files of the last segment are gone, too. The same cut can be tried again.
     AmidSegment,
@@ -288,6 +288,12 @@ impl Log {
         })?;
         self.rebuild_producers(now)?;
         self.cut = Cut::Done;
+        // A socket keeps the pages that `sendfile` gave it, also beyond the life of this process, and what is written into the page of the cut would
+        // show there (design D8): the next leader's epoch, which no checksum covers, in front of the batch that was cut. A replica that reads its
+        // answer late would keep that one in place of the committed one. So the segment is closed, and the next start finds it so.
+        if 0 < self.active().bytes_len {
+            self.roll(now).map_err(failed).inspect_err(|_| self.cut = Cut::Begun)?;
+        }
         Ok(self.end < noted)
     }
 
@@ -328,7 +334,6 @@ impl Log {
         let cut = self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(cut) = cut {
             self.active_mut().cut(cut.position, &folder)?;
-            self.active_mut().is_cut = 0 < cut.position;
         }
         // A batch that begins before `to` goes whole, as in Kafka: batches are never split.
         self.ends_at_most(cut.map_or(to, |cut| cut.base.min(to)));

@@ -78,10 +78,6 @@ pub(super) struct Segment {
     pub(super) made: WallMs,
     /// How many bytes it had then.
     pub(super) bytes_found: u64,
-    /// Whether records were cut off its end, so that it takes no more (design D8). A socket keeps the pages that `sendfile` gave it, also beyond the life
-    /// of the process, and what is written into the page of the cut would show there: the next leader's epoch, which no checksum covers, in front of
-    /// the batch that was cut. A replica would keep that one in place of the committed one.
-    pub(super) is_cut: bool,
     youngest: OnceLock<Option<Youngest>>,
     file: OnceLock<Arc<LogFile>>,
     bytes_since_entry: u64,
@@ -158,7 +154,6 @@ impl Segment {
             held_since: None,
             made,
             bytes_found: lens.log,
-            is_cut: false,
             youngest: OnceLock::new(),
             file: OnceLock::new(),
             bytes_since_entry: 0,

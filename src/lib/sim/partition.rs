@@ -127,7 +127,7 @@ impl Part {
             stored.set_base_offset(self.log.end().get());
             stored.set_leader_epoch(epoch.get());
             let first = self.log.end();
-            self.log.append_as_follower(&bytes, WallMs(1)).ok()?;
+            self.log.append_as_follower(&bytes, epoch, WallMs(1)).ok()?;
             (first, self.log.end())
         } else {
             let appended = self.log.append_as_leader(&batch, epoch, WallMs(1)).ok()?;
@@ -199,7 +199,7 @@ impl Part {
             Todo::Nothing => Next::AskOn,
             Todo::Append => {
                 let Said::Records { bytes, high_watermark, start } = said else { return Next::AskOn };
-                let appended = self.log.append_as_follower(bytes, WallMs(1));
+                let appended = self.log.append_as_follower(bytes, asked.leader_epoch, WallMs(1));
                 self.step(now, Event::Appended { end: self.log.end() }, out);
                 if appended.is_err() {
                     return Next::Rest;

@@ -140,8 +140,8 @@ impl Partition {
             Todo::Append => {
                 let Heard::Records { batches, high_watermark, log_start } = heard else { return Ok(Copied::Ignored) };
                 let segments_count = log.segments_count();
-                let appended = log.append_as_follower(batches, now);
-                if let Err(AppendError::Damaged(_)) = appended {
+                let appended = log.append_as_follower(batches, asked.leader_epoch, now);
+                if let Err(AppendError::Damaged(_) | AppendError::NotNext { .. }) = appended {
                     self.faults.came_damaged(&self.tp, log.end());
                 }
                 let chores = Chores::after_append(log, segments_count, now);

@@ -35,9 +35,9 @@ fn a_copy_has_the_same_bytes_and_knows_the_same_producers() {
     let leader = leader(folder.path(), 6);
     let mut follower = open(folder.path(), &config(&[]), CLEAN);
     let all = batches(&leader).concat();
-    follower.append_as_follower(&all[..all.len() - 1], NOW).expect("what is cut off at the end is left alone");
+    follower.append_as_follower(&all[..all.len() - 1], epoch(99), NOW).expect("what is cut off at the end is left alone");
     assert_eq!(follower.end(), offset(10));
-    follower.append_as_follower(&batches(&leader)[5], NOW).expect("appends");
+    follower.append_as_follower(&batches(&leader)[5], epoch(99), NOW).expect("appends");
     assert_eq!(batches(&follower), batches(&leader));
     assert_eq!(follower.latest_epoch(), leader.latest_epoch());
     assert_eq!(follower.end_of_epoch(epoch(1)), leader.end_of_epoch(epoch(1)));
@@ -62,7 +62,7 @@ fn an_expired_producer_goes_on_behind_a_gap() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut follower = open(folder.path(), &config(&[("cleanup.policy", policy)]), CLEAN);
         let copied_at = WallMs(NOW.0 + age_ms);
-        follower.append_as_follower(&leader[1], copied_at).expect("appends");
+        follower.append_as_follower(&leader[1], epoch(99), copied_at).expect("appends");
         follower.housekeeping(copied_at, follower.end(), false).expect("looks at it");
         let appended = follower.append_as_leader(&sequenced(sequence), epoch(1), WallMs(copied_at.0 + rest_ms));
         assert_eq!(appended.ok().map(|appended| appended.duplicate), expected, "{policy}, {age_ms}, {rest_ms}, {sequence}");
@@ -74,14 +74,14 @@ fn gaps_are_copied_and_what_goes_back_is_not() {
     let folder = tempfile::tempdir().expect("a folder");
     let leader = batches(&leader(folder.path(), 6));
     let mut follower = open(folder.path(), &config(&[]), CLEAN);
-    follower.append_as_follower(&[&leader[0][..], &leader[3]].concat(), NOW).expect("appends");
+    follower.append_as_follower(&[&leader[0][..], &leader[3]].concat(), epoch(99), NOW).expect("appends");
     assert_eq!((follower.start(), follower.end()), (offset(0), offset(8)));
     assert_eq!(batches(&follower), [leader[0].clone(), leader[3].clone()]);
-    let back = follower.append_as_follower(&leader[2], NOW);
+    let back = follower.append_as_follower(&leader[2], epoch(99), NOW);
     assert!(matches!(back, Err(AppendError::NotNext { first: 4, .. })), "{back:?}");
     let mut damaged = leader[4].clone();
     *damaged.last_mut().expect("bytes") ^= 1;
-    assert!(matches!(follower.append_as_follower(&damaged, NOW), Err(AppendError::Damaged(_))));
+    assert!(matches!(follower.append_as_follower(&damaged, epoch(99), NOW), Err(AppendError::Damaged(_))));
     assert_eq!(follower.end(), offset(8));
 }
 
@@ -113,11 +113,11 @@ fn a_log_that_begins_inside_of_a_batch_takes_the_whole_batch() {
     let leader = batches(&leader(folder.path(), 6));
     let mut follower = open(folder.path(), &config(&[]), CLEAN);
     follower.truncate_fully_and_start_at(offset(5), NOW).expect("begins anew");
-    follower.append_as_follower(&leader[2], NOW).expect("the batch from 4 holds 5");
+    follower.append_as_follower(&leader[2], epoch(99), NOW).expect("the batch from 4 holds 5");
     assert_eq!((follower.start(), follower.end()), (offset(5), offset(6)));
     assert!(matches!(follower.read(offset(4), 100, follower.end(), true), Err(ReadError::OutOfRange { .. })));
     assert!(follower.read(offset(5), 100, follower.end(), true).expect("reads").is_some());
-    assert!(matches!(follower.append_as_follower(&leader[2], NOW), Err(AppendError::NotNext { .. })), "only the first one");
+    assert!(matches!(follower.append_as_follower(&leader[2], epoch(99), NOW), Err(AppendError::NotNext { .. })), "only the first one");
     let start = OpenAs { log_start: offset(5), ..DIED };
     drop(follower);
     assert_eq!(open(folder.path(), &config(&[]), start).end(), offset(6));
@@ -326,6 +326,20 @@ fn a_slow_reader_of_an_idle_log_is_known_to_a_cut() {
     assert_eq!(reader.to_vec().expect("reads"), all);
 }
 
+/// With the first the follower would pass over sound records and be in sync; with the second its leader would never answer it again.
+#[test]
+fn a_wrong_bit_that_no_checksum_covers_is_not_copied() {
+    for at in [5, 13] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut batches = batches(&leader(folder.path(), 3));
+        batches[1][at] ^= 1;
+        let mut follower = open(folder.path(), &config(&[]), CLEAN);
+        let copied = follower.append_as_follower(&batches.concat(), epoch(1), NOW);
+        assert!(matches!(copied, Err(AppendError::NotNext { .. })), "{copied:?}");
+        assert_eq!((follower.end(), follower.latest_epoch()), (offset(2), Some(epoch(0))));
+    }
+}
+
 /// `sendfile` is done long before a reader that stands still has read: until then its socket has the file's own pages.
 #[test]
 fn what_takes_the_place_of_a_cut_does_not_show_in_a_socket() {
@@ -341,6 +355,9 @@ fn what_takes_the_place_of_a_cut_does_not_show_in_a_socket() {
         assert_eq!(crate::os::sendfile(ours.as_fd(), &slice, 0).expect("sends"), sent.len());
         drop(slice);
         log.truncate_to(offset(1), NOW).expect("cuts");
+        // The socket outlives the process.
+        drop(log);
+        let mut log = open(folder.path(), &config(&[]), DIED);
         log.append_as_leader(&batch(&[&[b'b'; 10_000]], NOW.0), epoch(1), NOW).expect("appends");
         let mut came = vec![0; sent.len()];
         theirs.read_exact(&mut came).expect("reads");
@@ -412,7 +429,7 @@ pub(super) fn with_long_gap(mut follower: Log) -> Log {
         builder.append(NOW.0, Some(&key.to_be_bytes()), Some(b"v"), &[]).expect("room");
         let mut bytes = builder.finish();
         crate::wire::records::BatchMut::new(&mut bytes).expect("a batch").set_base_offset(base);
-        follower.append_as_follower(&bytes, NOW).expect("appends");
+        follower.append_as_follower(&bytes, epoch(99), NOW).expect("appends");
     }
     follower.roll(NOW).expect("rolls");
     follower

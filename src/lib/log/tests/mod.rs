@@ -89,7 +89,7 @@ pub(super) fn read_all(log: &Log, from: Offset, bytes_max: usize) -> Vec<(i64, i
 /// Copies to `follower` what it does not have, as long as there is something to copy.
 pub(super) fn copy(log: &Log, follower: &mut Log) {
     while let Some(slice) = log.read(follower.end(), usize::MAX, log.end(), true).expect("reads") {
-        follower.append_as_follower(&slice.to_vec().expect("reads"), NOW).expect("copies");
+        follower.append_as_follower(&slice.to_vec().expect("reads"), epoch(99), NOW).expect("copies");
     }
 }
 
