@@ -133,19 +133,21 @@ fn latency_is_measured_beside_a_transaction_that_is_open() {
     assert_eq!(ended(child).0, Some(0));
 }
 
-/// A file is read in a moment, and who waits for its records to be stored may think better of it.
+/// A file is read in a moment, or as far as the buffer goes, and who waits for its records to be stored may think better of it.
 #[test]
-fn a_signal_behind_the_end_of_the_input_aborts_what_is_not_stored() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t"], b"");
-    ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=100"], b"");
-    let (child, mut stdin) = writer_of(&node, &["t", "--txn", "s", "-X", "batch.size=100", "-X", "default.api.timeout.ms=2000"]);
-    stdin.write_all(lines(1..=4000).as_bytes()).unwrap();
-    drop(stdin);
-    until("some of it is in the log", LONG, || (!all(&node, "t").is_empty()).then_some(()));
-    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
-    let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("transaction 's' was aborted"), "{stderr}");
+fn a_signal_aborts_while_records_wait_to_be_stored() {
+    for buffer in ["buffer.memory=1000000", "buffer.memory=2000"] {
+        let node = Node::start();
+        ok(&node, &["topic", "create", "t"], b"");
+        ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=100"], b"");
+        let (child, mut stdin) = writer_of(&node, &["t", "--txn", "s", "-X", "batch.size=100", "-X", buffer]);
+        stdin.write_all(lines(1..=4000).as_bytes()).unwrap();
+        drop(stdin);
+        until("some of it is in the log", LONG, || (!all(&node, "t").is_empty()).then_some(()));
+        kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
+        let (code, stderr) = ended(child);
+        assert!(code == Some(1) && stderr.contains("transaction 's' was aborted"), "{stderr}");
+    }
 }
 
 #[test]
@@ -159,18 +161,20 @@ fn a_transaction_that_has_failed_does_not_wait_for_more_input() {
 }
 
 #[test]
-fn the_next_topic_of_its_name_does_not_get_the_rest_of_a_transaction() {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
-    let (child, mut stdin) = writer_of(&node, &["t", "--txn", "r", "-J"]);
-    stdin.write_all(b"{\"partition\":0,\"value\":\"a\"}\n").unwrap();
-    until("it is in the log", LONG, || (all(&node, "t") == "a\n").then_some(()));
-    ok(&node, &["topic", "delete", "t", "-y"], b"");
-    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
-    stdin.write_all(b"{\"partition\":1,\"value\":\"b\"}\n").unwrap();
-    drop(stdin);
-    let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("transaction 'r' was aborted"), "{stderr}");
+fn the_next_topic_of_its_name_gets_the_next_transaction_and_not_the_rest_of_one() {
+    for (every, code, said) in [("2", 1, "made again"), ("1", 0, "committed in 2 transactions")] {
+        let node = Node::start();
+        ok(&node, &["topic", "create", "t"], b"");
+        let (child, mut stdin) = writer_of(&node, &["t", "--txn", "r", "--txn-every", every, "-J"]);
+        stdin.write_all(b"{\"partition\":0,\"value\":\"a\"}\n").unwrap();
+        until("it is in the log", LONG, || (all(&node, "t") == "a\n").then_some(()));
+        ok(&node, &["topic", "delete", "t", "-y"], b"");
+        ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+        stdin.write_all(b"{\"partition\":1,\"value\":\"b\"}\n").unwrap();
+        drop(stdin);
+        let (ended_with, stderr) = ended(child);
+        assert!(ended_with == Some(code) && stderr.contains(said), "{stderr}");
+    }
 }
 
 #[test]

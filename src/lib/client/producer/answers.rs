@@ -135,6 +135,7 @@ impl Sender {
                 lane.end_doubts();
             }
         }
+        self.transactions.iter().for_each(|transactions| transactions.stored_in(tp));
         *lock(&self.accumulator.setback.failure) = None;
         batch.finish(tp, Ok(stored), &self.accumulator, &mut *self.tell);
     }

@@ -9,7 +9,7 @@
 //! Whoever fenced us ends all of it. A cluster whose `transaction.version` is 2 learns of partitions from the batches themselves and gives a
 //! new epoch with each end; an older one is told of each partition first, and gives a new epoch to whoever asks after an abort.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard};
 
@@ -20,7 +20,7 @@ use crate::client::admin::by_topic;
 use crate::client::coordinator::Coordinated;
 use crate::client::error::is_retriable;
 use crate::client::{Client, ClientError, CommittedOffset, GroupMetadata, Lane, Target, lock};
-use crate::types::{LeaderEpoch, TopicPartition};
+use crate::types::{LeaderEpoch, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::api::k24_add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic as JoinTopic};
 use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
@@ -50,6 +50,8 @@ struct State {
     /// The coordinator knows of the transaction, and has not confirmed its end.
     begun: bool,
     partitions: BTreeSet<TopicPartition>,
+    /// Which topics of their names have records of it.
+    topics: BTreeMap<TopicName, TopicId>,
     /// Partitions that the coordinator is being told of.
     joining: bool,
     /// Why the transaction can only be aborted.
@@ -91,6 +93,7 @@ impl Transactions {
             open: false,
             begun: false,
             partitions: BTreeSet::new(),
+            topics: BTreeMap::new(),
             joining: false,
             doom: None,
             over: None,
@@ -238,6 +241,15 @@ impl Transactions {
         }
     }
 
+    /// Records are stored. Where earlier ones went with another topic of that name, brokers would commit the rest.
+    pub(super) fn stored_in(&self, tp: &TopicPartition) {
+        let Some(id) = self.client.cluster().topic_id(&tp.topic) else { return };
+        if *self.state().topics.entry(tp.topic.clone()).or_insert(id) != id {
+            let why = "its topic was deleted with records of this transaction, and made again".to_owned();
+            self.fail(&ClientError::broker(tp.to_string(), ErrorCode::InconsistentTopicId, Some(why)));
+        }
+    }
+
     /// A record or an offset could not be stored: only an abort is left.
     pub(super) fn fail(&self, error: &ClientError) {
         let mut state = self.state();
@@ -269,6 +281,7 @@ impl Transactions {
             let mut state = self.state();
             (state.open, state.doom) = (false, None);
             state.partitions.clear();
+            state.topics.clear();
             match &state.over {
                 Some(over) => return Err(over.again()),
                 None if !state.begun => return Ok(()),

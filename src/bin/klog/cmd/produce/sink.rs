@@ -127,7 +127,7 @@ impl<'a> Sink<'a> {
     /// Takes a record; `number` is its place in the input, from 1. One that fills a transaction commits it: the next may be long in coming.
     pub fn push(&mut self, parsed: &Parsed<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
         self.begin()?;
-        self.hand_over(parsed, number)?;
+        self.hand_over(parsed, number, stop)?;
         self.open_records += 1;
         match self.options.txn.as_ref().and_then(|txn| txn.every) {
             Some(every) if every <= self.open_records => self.commit(stop),
@@ -149,7 +149,7 @@ impl<'a> Sink<'a> {
         self.is_open
     }
 
-    fn hand_over(&mut self, parsed: &Parsed<'_>, number: u64) -> anyhow::Result<()> {
+    fn hand_over(&mut self, parsed: &Parsed<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
         let value = parsed.value.as_deref().filter(|value| !(self.options.empty_is_null && value.is_empty()));
         let headers = headers_of(self.options, parsed);
         let named = parsed.partition.filter(|_| !self.options.chooses_partition).and_then(PartitionIndex::new);
@@ -181,7 +181,18 @@ impl<'a> Sink<'a> {
         if let Some(pace) = &mut self.pace {
             pace.sent(Instant::now());
         }
-        match writer.push_blocking(&record, outcome::tag(number, partition)) {
+        let tag = outcome::tag(number, partition);
+        let pushed = loop {
+            match writer.push(&record, tag) {
+                Err(PushError::Full { bytes_len }) if self.options.txn.is_some() => {
+                    self.session.wait(stop.unless_asked(self.producer.room(bytes_len))).ok_or_else(not_all_stored)?;
+                }
+                // What was read is stored, whatever signal comes.
+                Err(PushError::Full { .. }) => break writer.push_blocking(&record, tag),
+                pushed => break pushed,
+            }
+        };
+        match pushed {
             Ok(_) => self.outcome.hand_over(),
             Err(PushError::NoPartition { tp, partitions_count }) if self.options.partition.is_some() && self.options.topic.is_some() => {
                 return Err(ClientError::UnknownPartition { tp, partitions_count }.into());
@@ -189,7 +200,7 @@ impl<'a> Sink<'a> {
             Err(PushError::Closed) => return Err(writer.why_closed().into()),
             Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
                 if self.writers.find(&self.producer, tp) {
-                    return self.hand_over(parsed, number);
+                    return self.hand_over(parsed, number, stop);
                 }
                 let hint =
                     Some(FEWER_PARTITIONS).filter(|_| self.options.partition.is_none() && !std::mem::replace(&mut self.hinted, true));
@@ -235,7 +246,7 @@ impl<'a> Sink<'a> {
         self.check()?;
         // A file is read in a moment: it is here that somebody who waits changes their mind.
         let flushed = self.session.wait(stop.unless_asked(self.producer.flush()));
-        flushed.ok_or_else(|| Failure::interrupted("a signal came before all records were stored"))??;
+        flushed.ok_or_else(not_all_stored)??;
         self.session.wait(self.producer.commit())?;
         self.is_open = false;
         self.outcome.committed();
@@ -337,6 +348,10 @@ impl<'a> Sink<'a> {
         self.let_out();
         Ok(self.session.wait(self.producer.close())?)
     }
+}
+
+fn not_all_stored() -> Failure {
+    Failure::interrupted("a signal came before all records were stored")
 }
 
 /// The record's own headers, then those of every record.

@@ -29,7 +29,6 @@ const GROWN_MAX: i32 = 1000;
 pub struct Writers<'a> {
     session: &'a Session,
     create: Option<&'a Create>,
-    is_transactional: bool,
     talk: Talk,
     named: BTreeMap<String, TopicWriter>,
     /// Why others could not be opened, and until when that is taken to hold.
@@ -50,7 +49,6 @@ impl<'a> Writers<'a> {
         Writers {
             session,
             create: options.create.as_ref(),
-            is_transactional: options.txn.is_some(),
             talk,
             named: BTreeMap::new(),
             missing: BTreeMap::new(),
@@ -113,15 +111,6 @@ impl<'a> Writers<'a> {
     }
 
     fn open_as(&mut self, producer: &Producer, topic: &TopicName, found: Result<TopicInfo, ClientError>) -> anyhow::Result<TopicWriter> {
-        let mut writer = self.writer(producer, topic, found)?;
-        if self.is_transactional {
-            // The next topic of its name would get the rest of a transaction, and that would be committed.
-            writer.pin(self.session.client.cluster().topic_id(topic));
-        }
-        Ok(writer)
-    }
-
-    fn writer(&mut self, producer: &Producer, topic: &TopicName, found: Result<TopicInfo, ClientError>) -> anyhow::Result<TopicWriter> {
         let session = self.session;
         let missing = match found {
             Ok(found) => {
