@@ -339,7 +339,8 @@ fn rules_of_other_clients_are_shown_as_what_they_are_and_removed_as_they_are_sho
     let deny = RequestCreation { resource_type: 2, resource_name, principal, host, operation: 3, permission_type: 2, ..<_>::default() };
     Raw::connect(node.address()).unwrap().call(3, &CreateAclsRequest { creations: vec![deny] });
     let shown = b"Group:ops\tdeny\tread\ttopic\tsecret\\*\t*\n";
-    assert_eq!(ok(&node, &["acl", "list", "--user", "Group:ops", "--no-headers"], b""), shown);
+    assert_eq!(ok(&node, &["acl", "list", "--user", "Group:ops", "-t", "secret\\*", "--no-headers"], b""), shown);
+    assert_eq!(klog(&node, &["acl", "add", "read", "--user", "bob", "--group", "g\\*"], b"").status.code(), Some(2));
     let remove = ["acl", "remove", "--user", "Group:ops", "--user", "bob", "-t", "secret\\*", "-t", "secret*", "-y", "--no-headers"];
     let removed = klog(&node, &remove, b"");
     let stderr = String::from_utf8_lossy(&removed.stderr);

@@ -143,7 +143,7 @@ pub const ACL: Verb = Verb {
     about: "Say who may do what with topics, groups and the cluster",
     more: "Rules count where the brokers have an authorizer (authorizer.class.name); there, who has no rights may do nothing. \
            The name of a topic, group or transactional id that ends in * stands for all that begin so; * alone is all there are, and as a \
-           user everybody.\n\n\
+           user everybody. Where another client has ended a whole name with a star, that is shown and removed as \\*.\n\n\
            To read, write, delete or alter is also to describe, and to alter-configs is also to describe-configs. What is denied stays denied, \
            whatever else is allowed.",
     examples: &[

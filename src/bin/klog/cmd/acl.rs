@@ -16,6 +16,8 @@ use crate::session::Session;
 const HEADERS: &[&str] = &["user", "permission", "operation", "resource", "name", "from"];
 /// All users, all hosts, or all things of a kind.
 const ANY: &str = "*";
+/// A star that stands for nothing but itself: other clients can end a whole name with one.
+const STAR: &str = "\\*";
 /// What Kafka puts before a user's name.
 const USER: &str = "User:";
 
@@ -26,7 +28,7 @@ pub fn list(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let everybody = acl.rule.principal.strip_prefix(USER) == Some(ANY);
         let is_about = |(kind, name): &(ResourceKind, &str)| {
             let is_within = *kind == acl.kind && name.strip_suffix(ANY).is_some_and(|beginning| acl.name.starts_with(beginning));
-            let (kind, name) = (Some(*kind), Some((*name).to_owned()));
+            let (kind, name) = (Some(*kind), Some(name.replace(STAR, ANY)));
             is_within || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
         };
         (users.is_empty() || everybody || users.iter().any(|user| is_for(acl, user))) && (things.is_empty() || things.iter().any(is_about))
@@ -59,9 +61,11 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(failure.hint("rules for it need an operation of their own").into());
     }
     // A star elsewhere is an ordinary letter to brokers, and no name has it.
-    if let Some((kind, name)) = things.iter().find(|(_, name)| pattern(name).0 != ANY && pattern(name).0.contains(ANY)) {
+    if let Some((kind, name)) =
+        things.iter().find(|(_, name)| name.ends_with(STAR) || pattern(name).0 != ANY && pattern(name).0.contains(ANY))
+    {
         let failure = Failure::usage(format!("{} '{name}': a * stands for the end of a name, and only there", kind.name()));
-        return Err(failure.hint(format!("'{}*' are all that begin so", name.split(ANY).next().unwrap_or_default())).into());
+        return Err(failure.hint(format!("'{}*' are all that begin so", name.split(['\\', '*']).next().unwrap_or_default())).into());
     }
     refuse_what_means_nothing(&users, &things)?;
     let permission = if matches.get_flag("deny") { Permission::Deny } else { Permission::Allow };
@@ -175,11 +179,10 @@ fn names(acl: &Acl, (kind, name): &(ResourceKind, &str)) -> bool {
     *kind == acl.kind && *name == shown_name(acl)
 }
 
-/// Other clients can end a whole name with a star, which then stands for nothing but itself, and is written `\*`.
 fn shown_name(acl: &Acl) -> String {
     match (acl.pattern, pattern(&acl.name)) {
         (PatternType::Prefixed, _) => format!("{}{ANY}", acl.name),
-        (PatternType::Literal, (beginning, PatternType::Prefixed)) => format!("{beginning}\\{ANY}"),
+        (PatternType::Literal, (beginning, PatternType::Prefixed)) => format!("{beginning}{STAR}"),
         (PatternType::Literal, (name, PatternType::Literal)) => name.to_owned(),
     }
 }
