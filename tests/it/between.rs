@@ -7,8 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
+use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestTopicData, ResponsePartitionResponse, ResponseTopic};
 use klog::wire::api::{ApiKey, Request};
 use klog::wire::codec::{Reader, Wire as _, Writer};
+use klog::wire::error::ErrorCode;
 use klog::wire::header::{RequestHeader, encode_request, write_response_header};
 
 use crate::support::Node;
@@ -123,6 +125,18 @@ impl Watched {
             Some(encoded::<R>(&header, &say(request)?))
         };
         self.said.lock().unwrap().push((R::KEY, usize::MAX, Box::new(answer)));
+    }
+
+    /// From now on partition 0 of whatever topic lacks replicas. Tells of each refusal.
+    pub fn refuses_records(&self) -> mpsc::Receiver<()> {
+        let (tell, told) = mpsc::channel();
+        self.answers_some(move |request: ProduceRequest| {
+            let RequestTopicData { name, topic_id, .. } = request.topic_data.into_iter().next()?;
+            let partition_responses = vec![ResponsePartitionResponse { error_code: ErrorCode::NotEnoughReplicas.code(), ..<_>::default() }];
+            tell.send(()).unwrap_or_default();
+            Some(ProduceResponse { responses: vec![ResponseTopic { name, topic_id, partition_responses }], ..<_>::default() })
+        });
+        told
     }
 
     /// The node is one that others have replaced unbeknown to it: `say` answers, until a request of that kind finds it out.

@@ -17,13 +17,13 @@ use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
 /// A mirror that follows, and what it says.
-struct Follower {
+pub struct Follower {
     child: Child,
     says: Box<dyn Iterator<Item = String>>,
 }
 
 impl Follower {
-    fn start(from: &str, to: &Node) -> Follower {
+    pub fn start(from: &str, to: &Node) -> Follower {
         let mut follower =
             Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from, to.address(), "--follow", "--groups", "g"]));
         // Not every test has that group.
@@ -49,7 +49,7 @@ impl Follower {
     }
 
     #[track_caller]
-    fn says(&mut self, words: &str) {
+    pub fn says(&mut self, words: &str) {
         assert!(self.says.any(|line| line.contains(words)), "it never says {words:?}");
     }
 }
@@ -665,12 +665,7 @@ fn a_target_that_holds_everything_up_is_told_of() {
 fn a_target_that_takes_nothing_is_told_of_though_the_buffer_is_full() {
     let (from, to) = (Node::start(), Watched::start());
     ok(&from, &["produce", "t"], lines(1..=100_000).as_bytes());
-    to.answers_some(|request: ProduceRequest| {
-        let error_code = klog::wire::error::ErrorCode::NotEnoughReplicas.code();
-        let partition_responses = vec![ResponsePartitionResponse { error_code, ..ResponsePartitionResponse::default() }];
-        let (name, topic_id) = (request.topic_data[0].name.clone(), request.topic_data[0].topic_id);
-        Some(ProduceResponse { responses: vec![ResponseTopic { name, topic_id, partition_responses }], ..ProduceResponse::default() })
-    });
+    to.refuses_records();
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
     Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).says("and all others wait for them: ");
 }

@@ -1,5 +1,10 @@
 //! The positions that `klog mirror` keeps and moves, where others write and commit too. Through the real binary, between two real nodes.
 
+use klog::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic};
+use klog::wire::error::ErrorCode;
+
+use crate::between::Watched;
+use crate::cli_mirror::Follower;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
 
@@ -49,4 +54,22 @@ fn a_mirror_and_a_copy_do_not_share_their_positions() {
         let output = klog(&from, &second, b"");
         assert!(String::from_utf8_lossy(&output.stderr).contains("positions of the copy or mirror of that name"), "{output:?}");
     }
+}
+
+/// As where `__consumer_offsets` lacks replicas.
+#[test]
+fn records_go_on_while_the_source_takes_no_positions() {
+    let (from, to) = (Watched::start(), Node::start());
+    ok(&from.node, &["produce", "t"], b"1\n");
+    let mut follower = Follower::start(from.node.address(), &to);
+    let has = |records: &str| until(records, LONG, || (klog(&to, &["consume", "t", "-e"], b"").stdout == records.as_bytes()).then_some(()));
+    has("1\n");
+    from.answers_some(|request: OffsetCommitRequest| {
+        let partitions = vec![ResponsePartition { partition_index: 0, error_code: ErrorCode::CoordinatorNotAvailable.code() }];
+        let topic = ResponseTopic { name: "t".into(), topic_id: request.topics.first()?.topic_id, partitions };
+        Some(OffsetCommitResponse { topics: vec![topic], ..<_>::default() })
+    });
+    follower.says("has not noted where the mirror is");
+    ok(&from.node, &["produce", "t"], b"2\n");
+    has("1\n2\n");
 }

@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
-use crate::cli_txn::writer_of;
+use crate::cli_txn::{ended, writer_of};
 use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
@@ -52,14 +52,6 @@ fn until_written(node: &Node) {
 fn interrupt(child: &Child) {
     // A child that is gone has ended, which is what the caller looks for.
     let _ = kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT);
-}
-
-/// Gives the exit code and stderr.
-fn ended(mut child: Child) -> (Option<i32>, String) {
-    let status = until("the producer ended", LONG, || child.try_wait().unwrap());
-    let mut stderr = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-    (status.code(), stderr)
 }
 
 fn stored(node: &Node) -> String {

@@ -16,15 +16,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{
-    Acks, ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together,
-};
+use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::place::{self, Ends};
 use super::relay::trail::Trail;
-use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, is_note_of_copy, target_lost};
+use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, is_note_of_copy, refuse_without_acks, target_lost};
 use super::topic;
 use crate::advice::word;
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -36,6 +34,8 @@ use crate::signals::Stop;
 
 /// How often positions are committed and groups moved.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
+/// How long records wait for that.
+const NOTED_WITHIN: Duration = Duration::from_secs(10);
 /// A broker takes 4096 bytes of metadata unless it was told otherwise (`offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4000;
 /// Otherwise brokers forget after a week what a group without members committed (`offsets.retention.minutes`), and the next run would copy
@@ -61,10 +61,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let place = |flag| session::config_of_side(matches, talk, flag, PROPERTIES);
     let from = Session::open_parallel(place("from")?).context("the source")?;
     let to = Session::open_parallel(place("to")?).context("the target")?;
-    if to.client.config().producer.acks == Acks::None {
-        let failure = Failure::usage("without acks the target does not say where records are, nor whether it has them");
-        return Err(failure.hint("leave -X acks=0 out").into());
-    }
+    refuse_without_acks(&to)?;
     [&from, &to].into_iter().for_each(Session::prefer_current);
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
     if source.id.is_some() && source.id == target.id {
@@ -487,7 +484,8 @@ impl Mirror {
         let before = relay.partitions();
         self.leave(relay, settled, &gone, DELETED, deleted)?;
         self.leave(relay, settled, &relay.with_lost_target(), LOST, lost)?;
-        self.leave(relay, settled, &self.commit(settled)?, DELETED, deleted)?;
+        let gone = if later.is_some() { self.commit_on_the_way(settled) } else { self.commit(settled) }?;
+        self.leave(relay, settled, &gone, DELETED, deleted)?;
         let groups = self.move_groups(settled, moved);
         // These wait for the next time: another broker may still show what was deleted a moment ago.
         let left: BTreeSet<TopicName> = (&before - &relay.partitions()).into_iter().map(|tp| tp.topic).collect();
@@ -549,6 +547,15 @@ impl Mirror {
     /// Everything before these positions is stored in the target. Gives the topics among them that the source does not have any more.
     fn commit(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
         self.from.wait(self.commit_together(settled))
+    }
+
+    /// The same while records wait.
+    fn commit_on_the_way(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
+        let late = |_| {
+            let failure = format!("the source has not noted where the mirror is within {} s", NOTED_WITHIN.as_secs());
+            ClientError::broker(&self.name, ErrorCode::RequestTimedOut, Some(failure))
+        };
+        self.from.wait(async { tokio::time::timeout(NOTED_WITHIN, self.commit_together(settled)).await }).map_err(late)?
     }
 
     /// The same for who does it beside other commits.

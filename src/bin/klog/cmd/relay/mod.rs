@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use klog::client::{
-    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, ErrorCode, Event, Fetched, GroupMetadata, Header, NO_TIME,
-    NewRecord, Position, Producer, PushError, TopicWriter, Topics,
+    Acks, ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, Deliveries, ErrorCode, Event, Fetched, GroupMetadata, Header,
+    NO_TIME, NewRecord, Position, Producer, PushError, TopicWriter, Topics,
 };
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
@@ -31,6 +31,13 @@ use trail::Trail;
 const POLL: Duration = Duration::from_millis(200);
 /// How long a transaction is open: readers of the target wait for its end.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
+/// So many bytes are handed over before it is first waited until they are stored, and never fewer. The buffer would take in a moment what
+/// a slow target needs minutes for: longer than a transaction may last, and with no position noted meanwhile.
+const BURST_BYTES_MIN: u64 = 256 << 10;
+/// Where they are stored within that time, twice as many come next; otherwise half as many.
+const BURST_STORED_WITHIN: Duration = Duration::from_secs(2);
+/// How long the records of a transaction are waited for after a signal. Then it is aborted.
+const GRACE: Duration = Duration::from_secs(3);
 /// Each record comes once and in order, none that was aborted, and all that are left where some were deleted before they were read.
 pub const PROPERTIES: Own<'static> = Own {
     defaults: &[],
@@ -107,6 +114,10 @@ pub struct Relay<'a> {
     pub remade: BTreeSet<TopicName>,
     /// Bytes of keys and values that were handed over.
     pub bytes: u64,
+    /// How many were when that was last waited for, and how many more may be until the next time.
+    burst: (u64, u64),
+    /// With transactions, once records flow: what ends the wait for them.
+    stop: Option<Stop>,
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
@@ -146,6 +157,8 @@ impl<'a> Relay<'a> {
             gone: BTreeSet::new(),
             remade: BTreeSet::new(),
             bytes: 0,
+            burst: (0, BURST_BYTES_MIN),
+            stop: None,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
             retention: Retention::default(),
@@ -206,6 +219,7 @@ impl<'a> Relay<'a> {
     /// Reads and writes until there is a reason to stop.
     pub fn pump(&mut self, stop: &mut Stop, until: Option<Instant>, mut seen: impl FnMut(u64)) -> anyhow::Result<Pumped> {
         let mut idle = false;
+        self.stop = self.positions.as_ref().map(|_| stop.clone());
         loop {
             if self.open.is_empty() && !self.follows {
                 return Ok(Pumped::Done);
@@ -244,6 +258,7 @@ impl<'a> Relay<'a> {
                     idle = false;
                     self.write(&fetched)?;
                     self.reached(fetched.tp(), fetched.next_offset());
+                    self.keep_pace()?;
                 }
                 Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. } })
                     if self.end(&tp).is_none() =>
@@ -276,6 +291,18 @@ impl<'a> Relay<'a> {
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
             }
         }
+    }
+
+    /// Runs no further ahead of the target than it has shown to take in a few seconds.
+    fn keep_pace(&mut self) -> anyhow::Result<()> {
+        let (from, bytes_max) = self.burst;
+        if bytes_max <= self.bytes - from {
+            let began = Instant::now();
+            self.flush()?;
+            let next = if began.elapsed() < BURST_STORED_WITHIN { bytes_max.saturating_mul(2) } else { bytes_max / 2 };
+            self.burst = (self.bytes, next.max(BURST_BYTES_MIN));
+        }
+        Ok(())
     }
 
     /// A partition was read up to there: no further, if that is its end.
@@ -435,8 +462,19 @@ impl<'a> Relay<'a> {
     }
 
     /// Waits for all that is under way.
-    fn flush(&self) -> Result<(), ClientError> {
-        self.stall.wait_for_all(|| self.to.wait(self.producer.flush()))
+    fn flush(&self) -> anyhow::Result<()> {
+        let given_up = async {
+            let Some(mut stop) = self.stop.clone() else { return std::future::pending().await };
+            stop.wait().await;
+            tokio::time::sleep(GRACE).await;
+        };
+        let flush = async {
+            tokio::select! {
+                flushed = self.producer.flush() => Ok(flushed?),
+                () = given_up => Err(Failure::interrupted("a signal came, and the target is slow to take the last records").into()),
+            }
+        };
+        self.stall.wait_for_all(|| self.to.wait(flush))
     }
 
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition
@@ -514,6 +552,14 @@ impl<'a> Relay<'a> {
     pub fn abandon(self) {
         let _ = self.to.wait(self.producer.close());
     }
+}
+
+/// Fails where the target would be written to without acks.
+pub fn refuse_without_acks(to: &Session) -> Result<(), Failure> {
+    if to.client.config().producer.acks != Acks::None {
+        return Ok(());
+    }
+    Err(Failure::usage("without acks the target does not say where records are, nor whether it has them").hint("leave -X acks=0 out"))
 }
 
 /// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.

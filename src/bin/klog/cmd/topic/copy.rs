@@ -13,7 +13,9 @@ use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::relay::{PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, TARGET_LOST, source_cut, target_lost, target_note};
+use crate::cmd::relay::{
+    PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, TARGET_LOST, refuse_without_acks, source_cut, target_lost, target_note,
+};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -45,6 +47,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         target.client.producer.partitioner = Partitioner::Murmur2;
     }
     let session = Session::open_parallel(target)?;
+    refuse_without_acks(&session)?;
     session.prefer_current();
     let source = session.wait(session.client.topic_now(&from, false))?;
     let tps = place::partitions_of(&session, from.as_str(), None)?;
