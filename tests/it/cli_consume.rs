@@ -556,3 +556,13 @@ fn a_position_that_is_gone_is_replaced_as_auto_offset_reset_says() {
     assert!(String::from_utf8_lossy(&refused.stderr).contains("offset 0 is out of range") && refused.status.code() == Some(1));
     check(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=by_duration:PT1H"], "new\n");
 }
+
+#[test]
+fn a_quota_that_outlasts_the_timeout_is_not_taken_for_the_end() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "-X", "batch.size=1000"], lines(1..=20_000).as_bytes());
+    let read = ["consume", "t", "--timeout", "5s", "-X", "max.partition.fetch.bytes=5000"];
+    ok(&node, &["quota", "set", "--client-defaults", "consumer_byte_rate=100"], b"");
+    let output = klog(&node, &read, b"");
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("t-0 has more records"), "{output:?}");
+}

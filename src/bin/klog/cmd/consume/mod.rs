@@ -225,7 +225,7 @@ impl Reading<'_> {
         if !plan.has_end() || !output::is_out_of_sight() {
             progress.clear();
         }
-        let mut last_record = Instant::now();
+        let (mut last_record, mut last_fetched) = (Instant::now(), Instant::now());
         let (mut outside_since, mut outside_told) = (last_record, false);
         let (mut cut_off, mut reasons_told) = (false, BTreeSet::new());
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
@@ -265,6 +265,9 @@ impl Reading<'_> {
                 }
                 Some(event) => {
                     idle = false;
+                    if matches!(event, Event::Records(_)) {
+                        last_fetched = Instant::now();
+                    }
                     let is_backlog = matches!(&event, Event::Records(fetched) if self.is_backlog(fetched));
                     // The time that a group takes to tell its positions is no silence of the partitions.
                     let is_new = matches!(&event, Event::Assigned(partitions) if !partitions.is_empty());
@@ -299,7 +302,7 @@ impl Reading<'_> {
             let holds = || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::holds_records);
             if !full && !plan.is_done() && options.timeout.is_some_and(|timeout| timeout <= last_record.elapsed()) && !holds() {
                 full = self.emit(options.count, plan, true)?;
-                return if full { Ok(self.outcome()) } else { self.timed_out(options, plan) };
+                return if full { Ok(self.outcome()) } else { self.timed_out(options, plan, last_fetched) };
             }
             self.commit_if_due()?;
             self.catch_up(plan).await?;
@@ -433,12 +436,20 @@ impl Reading<'_> {
     }
 
     /// Whoever follows has what there was. Whoever wanted so many records, or all up to an end, must not take a part for that.
-    fn timed_out(&self, options: &Options, plan: &Plan) -> anyhow::Result<Ended> {
+    fn timed_out(&self, options: &Options, plan: &Plan, last_fetched: Instant) -> anyhow::Result<Ended> {
         let printed = self.printer.printed;
         let message = match options.count {
             Some(count) => format!("only {printed} of {count} records came in time (--timeout)"),
             None if plan.has_end() => format!("the end did not come in time (--timeout), after {}", count_of(printed, "record")),
-            None => return Ok(self.outcome()),
+            None => {
+                let has_more = |tp: &&TopicPartition| self.consumer.position(tp).is_some_and(|at| Some(at) < self.consumer.end_heard(tp));
+                // A quota's pause is silence too. Records that a filter leaves out are not, and may be under way just now.
+                let is_silent = options.timeout.is_some_and(|timeout| timeout / 2 <= last_fetched.elapsed());
+                if let Some(tp) = self.consumer.assignment().iter().find(has_more).filter(|_| is_silent) {
+                    self.talk.warn(format!("{tp} has more records, which did not come in time (--timeout)"));
+                }
+                return Ok(self.outcome());
+            }
         };
         Err(Failure::failed("timeout", message).into())
     }
