@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
-use crate::cli_records::{check, ok};
+use crate::cli_records::{check, klog, ok};
 use crate::cluster_local::roles;
 use crate::place::Place;
 use crate::support::{LONG, Node, until};
@@ -104,6 +104,16 @@ fn whole_records_behind_damage_are_not_cut_off() {
         assert!(!data.file(0, "gapless").exists(), "a start after a power cut would end a replica at the gap");
         keys_are(&data.start(&[]), "0", left);
     }
+}
+
+#[test]
+fn a_node_tells_of_damage_that_keeps_it_from_answering() {
+    let data = Data::of_segments();
+    // The length of the first batch.
+    write_at(&data.file(0, "log"), 8, &[0x7f]);
+    let node = data.start(&[]);
+    assert!(!klog(&node, &["consume", "t", "-e"], b"").status.success());
+    node.has_said("the segment from 0 is damaged at byte 0");
 }
 
 /// One that ended would hand the partition on, and end the next member with it.

@@ -327,6 +327,10 @@ impl Fetch {
         if let Err(PartitionReadError::Read(ReadError::Io(error))) = &read {
             self.cx.node.partitions.note_unreadable(partition, error);
         }
+        // A follower would stay out of sync without a word from anybody.
+        if let Err(PartitionReadError::Read(error @ ReadError::Damaged { .. })) = &read {
+            self.cx.node.partitions.note_unreadable(partition, &std::io::Error::new(std::io::ErrorKind::InvalidData, error.to_string()));
+        }
         if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
             if self.bytes_max / 2 < tried.bytes_len + tried.on_disk_len || LOADED_PARTITIONS_MAX <= tried.on_disk.len() {
                 return partition.read(&ReadAsk { bytes_max: 0, first_batch_always: false, ..ask });
