@@ -218,6 +218,18 @@ fn a_node_notes_that_it_reads_its_logs() {
 }
 
 #[test]
+fn a_cluster_in_the_foreground_ends_with_its_command_also_where_stdout_takes_nothing() {
+    let place = Place::new();
+    let mut up = place.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
+    let mut up = up.stdout(fs::File::create("/dev/full").unwrap()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut told = BufReader::new(up.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(told.any(|line| line.contains("takes it down")));
+    kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGTERM).unwrap();
+    up.wait().unwrap();
+    assert_eq!(place.nodes(), []);
+}
+
+#[test]
 fn who_goes_on_is_told_that_the_network_was_mended() {
     let place = Place::new();
     place.cluster("up -d -n 2 --port auto").good();

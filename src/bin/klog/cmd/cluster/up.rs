@@ -48,7 +48,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             true => error,
             false => unless_kept(error, &plan.home, again),
         })?;
-        tell(&up, began.elapsed(), talk)?;
+        match tell(&up, began.elapsed(), talk) {
+            // Who ends here leaves nodes behind that were to end with it.
+            Err(error) if !detach => talk.warn(format!("the brokers' addresses are not written: {error}")),
+            told => told?,
+        }
         if has_lost_state && matches!(up.came, Came::Started { .. }) {
             talk.warn(format!("the cluster had no state file: {}", crate::exit::cluster::SETTINGS_GO));
         }
