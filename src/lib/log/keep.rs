@@ -280,7 +280,7 @@ impl Log {
             appender.cut_tail().map_err(failed)?;
         }
         self.remove_from(self.segment_of(to) + 1)?;
-        self.truncate_active(to).map_err(failed)?;
+        let kept_to = self.truncate_active(to).map_err(failed)?;
         self.keep_epochs(|epochs, _, end| {
             epochs.truncate(end);
             // An earlier try may have come no further than to forget them here.
@@ -291,7 +291,8 @@ impl Log {
         // A socket keeps the pages that `sendfile` gave it, also beyond the life of this process, and what is written into the page of the cut would
         // show there (design D8): the next leader's epoch, which no checksum covers, in front of the batch that was cut. A replica that reads its
         // answer late would keep that one in place of the committed one. So the segment is closed, and the next start finds it so.
-        if 0 < self.active().bytes_len {
+        // Not in a gap of compaction, which only an unclean election cuts into: a start would take that for the work of a power cut.
+        if kept_to == Some(self.end) {
             self.roll(now).map_err(failed).inspect_err(|_| self.cut = Cut::Begun)?;
         }
         Ok(self.end < noted)
@@ -328,8 +329,8 @@ impl Log {
         self.truncate_whole(at, now)
     }
 
-    /// Cuts the last segment before the batch that holds `to`.
-    fn truncate_active(&mut self, to: Offset) -> io::Result<()> {
+    /// Cuts the last segment before the batch that holds `to`. Gives the offset behind the last one that it keeps.
+    fn truncate_active(&mut self, to: Offset) -> io::Result<Option<Offset>> {
         let folder = Arc::clone(&self.folder);
         let cut = self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(cut) = cut {

@@ -185,7 +185,7 @@ impl Segment {
     pub(super) fn cool(&mut self) {
         self.recent = VecDeque::new();
         self.following.set(None);
-        // While others hold it, that would give nothing back.
+        // Whoever still sends from it has to be known to a cut.
         if self.file.get().is_some_and(|file| Arc::strong_count(file) == 1) {
             self.file = OnceLock::new();
         }
@@ -269,13 +269,14 @@ impl Segment {
     }
 
     /// Shortens the file to `position`, where a batch begins; the indexes are left to [`Segment::cut_indexes`]. Whoever still sends what stood
-    /// behind finds the file as it was: it is a new one that takes its name then. So does a consumer that was ever given some of it, for its socket
-    /// may still have the file's pages, and not every consumer looks at checksums. Others wait while that is copied, but consumers read no further
-    /// than is committed, which only an unclean election cuts. A replica may find zeros in its socket, and asks again.
+    /// behind finds the file as it was: it is a new one that takes its name then. Others wait while that is copied, and consumers read no further
+    /// than is committed, which only an unclean election cuts: for their sake none is. What is sent, and lies unread in a socket, may turn into zeros.
     pub(super) fn cut(&mut self, position: u64, folder: &Path) -> io::Result<()> {
         let file = Arc::clone(self.file(folder)?);
+        // Two hold it where nobody else does: the segment and this function.
+        let is_given = 2 < Arc::strong_count(&file) && position < self.given.get();
         let (leased, lease) = &self.leased;
-        if self.given.get() <= position && (Arc::strong_count(lease) == 1 || leased.get() <= position) {
+        if !is_given && (Arc::strong_count(lease) == 1 || leased.get() <= position) {
             file.set_bytes_len(position)?;
         } else {
             copy_head(&file, position, &Kind::Log.path(folder, self.base))?;
@@ -290,8 +291,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Has the indexes forget what lies behind the end of the file.
-    pub(super) fn cut_indexes(&mut self, folder: &Path) -> io::Result<()> {
+    /// Has the indexes forget what lies behind the end of the file. Gives the offset behind its last batch, if it has one.
+    pub(super) fn cut_indexes(&mut self, folder: &Path) -> io::Result<Option<Offset>> {
         let position = self.bytes_len;
         let (index, times, aborted) =
             (Kind::Index.path(folder, self.base), Kind::TimeIndex.path(folder, self.base), Kind::TxnIndex.path(folder, self.base));
@@ -300,6 +301,7 @@ impl Segment {
         self.offsets.truncate(keep, &index)?;
         // From the last entry that is left: others wait while this reads.
         let end = self.places(self.position_at_most(position, folder)?, folder)?.last().transpose().map_err(io::Error::other)?;
+        let next = end.and_then(|place| place.found()).map(|last| last.last.next());
         let end = end.map_or(-1, |place| place.header.last_offset());
         let base = self.base.get();
         let keep =
@@ -307,7 +309,7 @@ impl Segment {
         self.times.truncate(keep, &times)?;
         let keep = self.aborted.entries(|| aborted.clone())?.partition_point(|entry| AbortedTxn::from_bytes(entry).last <= end);
         self.aborted.truncate(keep, &aborted)?;
-        self.rescan_youngest(folder)
+        self.rescan_youngest(folder).map(|()| next)
     }
 
     /// Finds the youngest record among those behind the last index entries.

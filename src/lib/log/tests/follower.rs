@@ -326,6 +326,18 @@ fn a_slow_reader_of_an_idle_log_is_known_to_a_cut() {
     assert_eq!(reader.to_vec().expect("reads"), all);
 }
 
+#[test]
+fn a_cut_into_a_gap_is_not_taken_for_a_power_cut_later() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let leader = batches(&leader(folder.path(), 6));
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    log.append_as_follower(&[&leader[0][..], &leader[4]].concat(), epoch(2), NOW).expect("appends");
+    log.truncate_to(offset(5), NOW).expect("cuts");
+    log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(3), NOW).expect("appends");
+    drop(log);
+    assert_eq!(open(folder.path(), &config(&[]), OpenAs { is_replicated: true, ..POWER }).end(), offset(6));
+}
+
 /// With the first the follower would pass over sound records and be in sync; with the second its leader would never answer it again.
 #[test]
 fn a_wrong_bit_that_no_checksum_covers_is_not_copied() {
@@ -361,8 +373,8 @@ fn what_takes_the_place_of_a_cut_does_not_show_in_a_socket() {
         log.append_as_leader(&batch(&[&[b'b'; 10_000]], NOW.0), epoch(1), NOW).expect("appends");
         let mut came = vec![0; sent.len()];
         theirs.read_exact(&mut came).expect("reads");
-        // A replica refuses zeros; the next leader's epoch in front of a batch it would not notice, for no checksum covers that.
-        assert!(came.iter().zip(&sent).all(|(came, sent)| came == sent || *came == 0 && !is_for_consumer), "consumer: {is_for_consumer}");
+        // Zeros are no batch; the next leader's epoch in front of one nobody would notice, for no checksum covers that.
+        assert!(came.iter().zip(&sent).all(|(came, sent)| came == sent || *came == 0), "consumer: {is_for_consumer}");
     }
 }
 
