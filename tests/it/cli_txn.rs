@@ -545,9 +545,9 @@ fn a_copy_goes_on_where_its_position_was_moved_to() {
     until_committed(&node, "b", "1\n3\n");
 }
 
-fn copying(node: &Node) -> Child {
+fn copying(node: &Node, more: &[&str]) -> Child {
     let mut copy = Command::new(env!("CARGO_BIN_EXE_klog"));
-    copy.args(["-b", node.address(), "topic", "copy", "t", "u", "--txn", "c"]).stderr(Stdio::piped()).spawn().unwrap()
+    copy.args(["-b", node.address(), "topic", "copy", "t", "u", "--txn", "c"]).args(more).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 /// All of it would fit into the buffer, and take longer than a transaction may.
@@ -558,7 +558,7 @@ fn a_copy_into_a_slow_target_commits_as_it_goes() {
     ok(&node, &["bench", "produce", "-t", "t", "-c", "400", "--size", "100000"], b"");
     fails(&klog(&node, &["topic", "copy", "t", "u", "-X", "acks=0"], b""), 2, &["without acks"]);
     ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=400000"], b"");
-    let mut copy = copying(&node);
+    let mut copy = copying(&node, &[]);
     until("some of it is committed", LONG, || (!klog(&node, &["consume", "u", "-e", "-c", "1"], b"").stdout.is_empty()).then_some(()));
     copy.kill().unwrap();
     copy.wait().unwrap();
@@ -566,12 +566,14 @@ fn a_copy_into_a_slow_target_commits_as_it_goes() {
 
 #[test]
 fn a_signal_aborts_a_copy_whose_target_takes_nothing() {
-    let watched = Watched::start();
-    ok(&watched.node, &["produce", "t"], b"1\n");
-    let refused = watched.refuses_records();
-    let copy = copying(&watched.node);
-    refused.recv_timeout(LONG).unwrap();
-    kill(Pid::from_raw(copy.id().cast_signed()), Signal::SIGTERM).unwrap();
-    let (code, stderr) = ended(copy);
-    assert!(code == Some(1) && stderr.contains("a signal came, and the target is slow"), "{stderr}");
+    for buffer in ["buffer.memory=1000000", "buffer.memory=2000"] {
+        let watched = Watched::start();
+        ok(&watched.node, &["produce", "t"], lines(1..=5000).as_bytes());
+        let refused = watched.refuses_records();
+        let copy = copying(&watched.node, &["-X", "batch.size=1000", "-X", buffer]);
+        refused.recv_timeout(LONG).unwrap();
+        kill(Pid::from_raw(copy.id().cast_signed()), Signal::SIGTERM).unwrap();
+        let (code, stderr) = ended(copy);
+        assert!(code == Some(1) && stderr.contains("a signal came, and the target is slow"), "{stderr}");
+    }
 }

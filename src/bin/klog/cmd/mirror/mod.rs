@@ -34,7 +34,7 @@ use crate::signals::Stop;
 
 /// How often positions are committed and groups moved.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
-/// How long records wait for that.
+/// How long the records of who follows wait for such a commit.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
 /// A broker takes 4096 bytes of metadata unless it was told otherwise (`offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4000;

@@ -33,11 +33,9 @@ const POLL: Duration = Duration::from_millis(200);
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
 /// So many bytes are handed over before it is first waited until they are stored, and never fewer. The buffer would take in a moment what
 /// a slow target needs minutes for: longer than a transaction may last, and with no position noted meanwhile.
-const BURST_BYTES_MIN: u64 = 256 << 10;
+const BURST_BYTES_MIN: u64 = 1 << 20;
 /// Where they are stored within that time, twice as many come next; otherwise half as many.
 const BURST_STORED_WITHIN: Duration = Duration::from_secs(2);
-/// How long the records of a transaction are waited for after a signal. Then it is aborted.
-const GRACE: Duration = Duration::from_secs(3);
 /// Each record comes once and in order, none that was aborted, and all that are left where some were deleted before they were read.
 pub const PROPERTIES: Own<'static> = Own {
     defaults: &[],
@@ -114,10 +112,10 @@ pub struct Relay<'a> {
     pub remade: BTreeSet<TopicName>,
     /// Bytes of keys and values that were handed over.
     pub bytes: u64,
-    /// How many were when that was last waited for, and how many more may be until the next time.
-    burst: (u64, u64),
-    /// With transactions, once records flow: what ends the wait for them.
-    stop: Option<Stop>,
+    /// Bytes, of headers too, that were handed over since the target was last waited for.
+    burst_bytes: u64,
+    /// At how many it is waited for again.
+    burst_bytes_max: u64,
     /// With transactions: the group in which each of them keeps how far it came.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
@@ -157,8 +155,8 @@ impl<'a> Relay<'a> {
             gone: BTreeSet::new(),
             remade: BTreeSet::new(),
             bytes: 0,
-            burst: (0, BURST_BYTES_MIN),
-            stop: None,
+            burst_bytes: 0,
+            burst_bytes_max: BURST_BYTES_MIN,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
             retention: Retention::default(),
@@ -219,7 +217,7 @@ impl<'a> Relay<'a> {
     /// Reads and writes until there is a reason to stop.
     pub fn pump(&mut self, stop: &mut Stop, until: Option<Instant>, mut seen: impl FnMut(u64)) -> anyhow::Result<Pumped> {
         let mut idle = false;
-        self.stop = self.positions.as_ref().map(|_| stop.clone());
+        self.stall.stop = self.positions.as_ref().map(|_| stop.clone());
         loop {
             if self.open.is_empty() && !self.follows {
                 return Ok(Pumped::Done);
@@ -293,14 +291,13 @@ impl<'a> Relay<'a> {
         }
     }
 
-    /// Runs no further ahead of the target than it has shown to take in a few seconds.
+    /// Runs no further ahead of the target than by twice what it has last taken in time.
     fn keep_pace(&mut self) -> anyhow::Result<()> {
-        let (from, bytes_max) = self.burst;
-        if bytes_max <= self.bytes - from {
-            let began = Instant::now();
+        if self.burst_bytes_max <= self.burst_bytes {
+            let (began, last) = (Instant::now(), self.burst_bytes_max);
             self.flush()?;
-            let next = if began.elapsed() < BURST_STORED_WITHIN { bytes_max.saturating_mul(2) } else { bytes_max / 2 };
-            self.burst = (self.bytes, next.max(BURST_BYTES_MIN));
+            let next = if began.elapsed() < BURST_STORED_WITHIN { last.saturating_mul(2) } else { last / 2 };
+            (self.burst_bytes, self.burst_bytes_max) = (0, next.max(BURST_BYTES_MIN));
         }
         Ok(())
     }
@@ -336,12 +333,14 @@ impl<'a> Relay<'a> {
             }
             bytes += (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             oldest = oldest.into_iter().chain(record.timestamp).min();
-            match push(writer, &self.stall, route, tp, record) {
+            self.burst_bytes += record.headers.map(|header| (header.key.len() + header.value.map_or(0, <[u8]>::len)) as u64).sum::<u64>();
+            match push(writer, (&self.producer, &self.stall), route, tp, record) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => ControlFlow::Break(Err(error)),
             }
         })?;
         self.bytes += bytes;
+        self.burst_bytes += bytes;
         if let Some(oldest) = oldest {
             self.retention.check(self.talk, (self.from, &tp.topic), (self.to, &route.to), oldest);
         }
@@ -463,18 +462,7 @@ impl<'a> Relay<'a> {
 
     /// Waits for all that is under way.
     fn flush(&self) -> anyhow::Result<()> {
-        let given_up = async {
-            let Some(mut stop) = self.stop.clone() else { return std::future::pending().await };
-            stop.wait().await;
-            tokio::time::sleep(GRACE).await;
-        };
-        let flush = async {
-            tokio::select! {
-                flushed = self.producer.flush() => Ok(flushed?),
-                () = given_up => Err(Failure::interrupted("a signal came, and the target is slow to take the last records").into()),
-            }
-        };
-        self.stall.wait_for_all(|| self.to.wait(flush))
+        Ok(self.stall.wait_for_all(self.producer.flush())??)
     }
 
     /// Waits until everything that was handed over is stored, and commits the transaction that it is part of. Gives where each partition
@@ -586,7 +574,7 @@ pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
 
 fn push(
     writer: &mut TopicWriter,
-    stall: &Stall<'_>,
+    (producer, stall): (&Producer, &Stall<'_>),
     route: &Route,
     tp: &TopicPartition,
     record: &ConsumerRecord<'_>,
@@ -602,9 +590,11 @@ fn push(
     // Unpacked, the copy would take several times the room, and a record that was packed may be too large for the same limit.
     writer.pack_as(record.batch.compression);
     let tag = record.offset.get().unsigned_abs();
-    let pushed = match writer.push(&new, tag) {
-        Err(PushError::Full { .. }) => stall.wait_for_some(|| writer.push_blocking(&new, tag)),
-        pushed => pushed,
+    let pushed = loop {
+        match writer.push(&new, tag) {
+            Err(PushError::Full { bytes_len }) => stall.wait_for_some(producer.room(bytes_len))?,
+            pushed => break pushed,
+        }
     };
     pushed.map(drop).map_err(|error| Failure::failed("not_stored", format!("{tp} offset {}: {error}", record.offset)))
 }
