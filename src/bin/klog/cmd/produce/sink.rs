@@ -351,7 +351,7 @@ impl<'a> Sink<'a> {
 }
 
 fn not_all_stored() -> Failure {
-    Failure::interrupted("a signal came before all records were stored")
+    Failure::interrupted("a signal came before the end, while records were still to be stored")
 }
 
 /// The record's own headers, then those of every record.
