@@ -262,9 +262,9 @@ mod tests {
         assert!(aborted(&mut log).contains(&Kind::TxnIndex.path(&own, offset(0))));
         synced(&mut log, &plain, 1);
         log.roll(NOW).expect("rolls");
-        assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
         // The second time it is a segment that was closed and synced before, and that the cut closes anew.
         for end in [offset(6), offset(5)] {
+            assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
             let (segments_count, others) = synced(&mut log, &plain, 1);
             assert_eq!((segments_count, log.sealed_end()), (2, end));
             assert!(others.contains(&Kind::TimeIndex.path(&own, offset(0))));

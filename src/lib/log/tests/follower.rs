@@ -327,6 +327,20 @@ fn a_slow_reader_of_an_idle_log_is_known_to_a_cut() {
 }
 
 #[test]
+fn a_segment_that_was_cut_and_cannot_be_closed_takes_no_records() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = leader(folder.path(), 3);
+    // A folder in the place of the next segment stands for a full disk.
+    let next = log.folder().join(format!("{:020}.log", 2));
+    std::fs::create_dir(&next).expect("makes");
+    log.truncate_to(offset(2), NOW).expect_err("no place");
+    log.append_as_leader(&sequenced(2), epoch(2), NOW).expect_err("no place");
+    std::fs::remove_dir(&next).expect("removes");
+    log.append_as_leader(&sequenced(2), epoch(2), NOW).expect("appends");
+    assert_eq!((log.segments_count(), log.end()), (2, offset(4)));
+}
+
+#[test]
 fn a_cut_into_a_gap_is_not_taken_for_a_power_cut_later() {
     let folder = tempfile::tempdir().expect("a folder");
     let leader = batches(&leader(folder.path(), 6));
