@@ -1,5 +1,5 @@
 //! Whether nodes work: a record that each acknowledges once every replica has it says so, an open port does not. Owns the topic that this
-//! takes, which is gone afterwards; must never know who started the nodes.
+//! takes, which is gone afterwards, and the ways to ask a node; must never know who started the nodes.
 
 use std::time::Duration;
 

@@ -241,7 +241,7 @@ impl Transactions {
         }
     }
 
-    /// Records are stored. Where earlier ones went with another topic of that name, brokers would commit the rest.
+    /// Records are stored. Dooms the transaction where earlier ones went to a topic of that name that is deleted: brokers would commit the rest.
     pub(super) fn stored_in(&self, tp: &TopicPartition) {
         let Some(id) = self.client.cluster().topic_id(&tp.topic) else { return };
         if *self.state().topics.entry(tp.topic.clone()).or_insert(id) != id {
