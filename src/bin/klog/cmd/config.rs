@@ -8,8 +8,7 @@ use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::topic::config::{for_topics, keeps_less};
-use super::topic::describe::{config_json, source_of, value_of};
+use super::settings::{config_json, for_topics, keeps_less, source_of, value_of};
 use crate::exit::Failure;
 use crate::flags::{number, setting, texts};
 use crate::output::Talk;

@@ -14,6 +14,7 @@ pub mod profile;
 pub mod quota;
 pub mod relay;
 pub mod serve;
+pub mod settings;
 pub mod top;
 pub mod topic;
 pub mod txn;

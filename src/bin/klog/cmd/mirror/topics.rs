@@ -12,7 +12,7 @@ use super::{Mirror, Missing, Settings, is_gone};
 use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::topic::config::{DELETING, is_lower_limit, keeps_less};
+use crate::cmd::settings::{DELETING, is_lower_limit, keeps_less};
 use crate::cmd::topic::copy::{like, own_settings};
 use crate::exit::Failure;
 

@@ -14,7 +14,7 @@ use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::topic::config::{is_same, keeps_less, may_keep_less};
+use crate::cmd::settings::{is_same, keeps_less, may_keep_less};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;

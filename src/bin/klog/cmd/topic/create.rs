@@ -7,6 +7,7 @@ use klog::client::{ConfigResource, ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 
+use crate::cmd::settings::tell_remarks;
 use crate::exit::Failure;
 use crate::flags::{assignment, names, number, setting, texts};
 use crate::output::Talk;
@@ -43,7 +44,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     })));
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry && !configs.is_empty()) {
         let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(name), true));
-        super::config::tell_remarks(&described.unwrap_or_default(), talk, &configs);
+        tell_remarks(&described.unwrap_or_default(), talk, &configs);
     }
     for (name, outcome) in outcomes {
         match outcome {

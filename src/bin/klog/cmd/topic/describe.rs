@@ -8,6 +8,7 @@ use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
 use super::{SHOWN_WITHIN, find};
+use crate::cmd::settings::{config_json, source_of, value_of};
 use crate::exit;
 use crate::flags::{text, texts};
 use crate::output::Talk;
@@ -151,31 +152,4 @@ fn show_configs(topics: &[TopicInfo], configs: &ByTopic<Vec<ConfigEntry>>, talk:
         talk.table(&["topic", "setting", "value", "source"], &rows)?;
     }
     Ok(())
-}
-
-/// The value as it is shown.
-pub fn value_of(entry: &ConfigEntry) -> String {
-    match (&entry.value, entry.sensitive) {
-        (_, true) => "(hidden)".to_owned(),
-        (Some(value), false) if value.is_empty() => "\"\"".to_owned(),
-        (value, false) => or_dash(value.as_ref()),
-    }
-}
-
-/// The word for where a value comes from.
-pub fn source_of(source: ConfigSource) -> &'static str {
-    match source {
-        ConfigSource::Default => "default",
-        ConfigSource::Topic => "topic",
-        ConfigSource::Broker => "broker",
-        ConfigSource::BrokerDefault => "all brokers",
-        ConfigSource::StaticBroker => "broker file",
-        ConfigSource::Group => "group",
-        ConfigSource::Other => "other",
-    }
-}
-
-/// A setting as scripts read it.
-pub fn config_json(entry: &ConfigEntry) -> Value {
-    json!({ "name": entry.name, "value": entry.value, "source": source_of(entry.source), "read_only": entry.read_only, "sensitive": entry.sensitive })
 }

@@ -1,0 +1,135 @@
+//! Settings of topics and brokers, for every verb that shows, compares or changes them: their words, and which changes cost records.
+
+use std::collections::BTreeMap;
+
+use klog::client::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym};
+use klog::config::Scope;
+use serde_json::{Value, json};
+
+use crate::flags::items;
+use crate::output::Talk;
+use crate::report::or_dash;
+
+/// The settings by which a topic deletes records.
+pub const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
+/// The value as it is shown.
+pub fn value_of(entry: &ConfigEntry) -> String {
+    match (&entry.value, entry.sensitive) {
+        (_, true) => "(hidden)".to_owned(),
+        (Some(value), false) if value.is_empty() => "\"\"".to_owned(),
+        (value, false) => or_dash(value.as_ref()),
+    }
+}
+
+/// The word for where a value comes from.
+pub fn source_of(source: ConfigSource) -> &'static str {
+    match source {
+        ConfigSource::Default => "default",
+        ConfigSource::Topic => "topic",
+        ConfigSource::Broker => "broker",
+        ConfigSource::BrokerDefault => "all brokers",
+        ConfigSource::StaticBroker => "broker file",
+        ConfigSource::Group => "group",
+        ConfigSource::Other => "other",
+    }
+}
+
+/// A setting as scripts read it.
+pub fn config_json(entry: &ConfigEntry) -> Value {
+    json!({ "name": entry.name, "value": entry.value, "source": source_of(entry.source), "read_only": entry.read_only, "sensitive": entry.sensitive })
+}
+
+/// Whether two texts are one value of a topic's setting: brokers write lists without blanks, and `false` in small letters.
+pub fn is_same(name: &str, one: &str, other: &str) -> bool {
+    let value = |text| klog::config::check(Scope::Topic, name, text).ok();
+    items(one).eq(items(other)) || value(one).is_some_and(|one| Some(one) == value(other))
+}
+
+/// Whether a setting has a topic delete records that it would keep with the other value.
+pub fn keeps_less(name: &str, value: &str, other: &str) -> bool {
+    match name {
+        "cleanup.policy" => items(value).any(|policy| !other.contains(policy)),
+        _ => DELETING.contains(&name) && is_lower_limit(value, other),
+    }
+}
+
+/// Below 0 there is no limit.
+pub fn is_lower_limit(value: &str, other: &str) -> bool {
+    let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
+    limit(value) < limit(other)
+}
+
+/// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
+pub fn tell_remarks(described: &[ConfigEntry], talk: Talk, set: &BTreeMap<String, String>) {
+    let is_what_it_does = |name: &str, value: &str| match name {
+        "compression.lz4.level" => value == "1",
+        "file.delete.delay.ms" => value == "0",
+        "local.retention.ms" | "local.retention.bytes" => value == "-2",
+        _ => value.eq_ignore_ascii_case("false"),
+    };
+    for entry in described.iter().filter(|entry| set.get(&entry.name).is_some_and(|value| !is_what_it_does(&entry.name, value))) {
+        if let Some((_, remark)) = entry.documentation.as_deref().and_then(|text| text.split_once(". klog ")) {
+            talk.note(format!("{} has no effect: klog {remark}", entry.name));
+        }
+    }
+}
+
+/// Whether a change has a topic delete records that it keeps. A value that the broker does not say may be a lower one.
+pub fn may_keep_less(entry: &ConfigEntry, op: &AlterOp) -> bool {
+    let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
+    changed(entry, op).map_or(DELETING.contains(&name), |to| keeps_less(name, &to, is))
+}
+
+/// The value that a setting would have; `None` where the broker does not say which one it falls back on.
+pub fn changed(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
+    let mut list: Vec<&str> = items(entry.value.as_deref().unwrap_or_default()).collect();
+    match op {
+        AlterOp::Set(value) => return Some(value.clone()),
+        AlterOp::Delete if entry.source != ConfigSource::Topic => return entry.value.clone(),
+        AlterOp::Delete => return inherited(entry),
+        AlterOp::Append(more) => list.extend(items(more).filter(|item| !list.contains(item)).collect::<Vec<_>>()),
+        AlterOp::Subtract(less) => list.retain(|item| !items(less).any(|gone| gone == *item)),
+    }
+    Some(list.join(","))
+}
+
+/// What a topic would take from the brokers.
+fn inherited(entry: &ConfigEntry) -> Option<String> {
+    entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some()).and_then(for_topics)
+}
+
+/// The value of a broker's setting as a topic has it: some count in other units than milliseconds.
+pub fn for_topics(synonym: &ConfigSynonym) -> Option<String> {
+    let unit_ms = match synonym.name.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => return synonym.value.clone(),
+    };
+    // Below 0 there is no limit.
+    Some(synonym.value.as_ref()?.trim().parse::<i64>().ok()?.saturating_mul(unit_ms).max(-1).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_the_same_however_it_is_written() {
+        for (name, one, other) in
+            [("preallocate", "False", "false"), ("cleanup.policy", "compact, delete", "compact,delete"), ("x", "a", " a")]
+        {
+            assert!(is_same(name, one, other) && !is_same(name, one, "true"), "{name}");
+        }
+    }
+
+    #[test]
+    fn what_keeps_less() {
+        for (name, less, more) in
+            [("cleanup.policy", "compact,delete", "compact"), ("retention.ms", "9", "10"), ("retention.bytes", "0", "-1")]
+        {
+            assert!(keeps_less(name, less, more) && !keeps_less(name, more, less) && !keeps_less(name, less, less), "{name}");
+        }
+        assert!(!keeps_less("segment.ms", "1", "2"));
+    }
+}
