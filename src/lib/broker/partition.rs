@@ -535,7 +535,11 @@ impl Partition {
             return;
         }
         *self.rules.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.rules(true));
-        let rules = ReplicaRules { min_in_sync: config.topic.min_insync_replicas, ..state.replica.rules() };
+        let rules = ReplicaRules {
+            min_in_sync: config.topic.min_insync_replicas,
+            elects_uncleanly: config.topic.elects_uncleanly,
+            ..state.replica.rules()
+        };
         if let Some(log) = &mut state.log {
             log.set_config(Arc::clone(config));
         }

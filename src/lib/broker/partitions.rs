@@ -533,7 +533,8 @@ impl Partitions {
         let mut log = log?;
         log.set_cleaned_to(at(&noted.cleaned));
         let lag_ms_max = seen.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
-        let rules = ReplicaRules { min_in_sync: config.topic.min_insync_replicas, lag_ms_max };
+        let rules =
+            ReplicaRules { min_in_sync: config.topic.min_insync_replicas, lag_ms_max, elects_uncleanly: config.topic.elects_uncleanly };
         let marks = LogMarks { start: log.start(), high_watermark: at(&noted.marks), end: log.end() };
         let replica = Replica::new(self.me, clock.tick(), assignment, rules, marks);
         let proposals = Arc::clone(&self.replication.proposals);

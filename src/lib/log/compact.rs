@@ -307,11 +307,11 @@ impl Log {
         self.cleaned_to
     }
 
-    /// Whether compaction may have taken records before `cut` in favour of later ones, where those before `committed` were open to it. A log that
-    /// is cut there would lack their keys for good.
-    pub fn may_lack_keys(&self, cut: Offset, committed: Offset) -> bool {
-        let reach = if self.config.topic.compact { committed.min(self.active_base()) } else { Offset::ZERO };
-        self.start < cut && cut < reach.max(self.cleaned_to)
+    /// Below where records may have made compaction take earlier ones, where those before `committed` were open to it. A log that is cut below
+    /// that would lack their keys for good.
+    pub fn compaction_reach(&self, committed: Offset) -> Offset {
+        let open = if self.config.topic.compact { committed.min(self.active_base()) } else { Offset::ZERO };
+        open.max(self.cleaned_to)
     }
 
     /// Takes note of what an earlier run compacted (Kafka's `cleaner-offset-checkpoint`).

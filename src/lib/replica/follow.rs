@@ -55,6 +55,20 @@ pub enum LeaderSaid {
     Failed,
 }
 
+/// What a follower's own log is like when an answer comes. It may be as long as it was when the question was asked, and not be the same: it was
+/// cut, and copied from another leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OwnLog {
+    /// Its first offset.
+    pub start: Offset,
+    /// The epoch of its last record.
+    pub last_epoch: Option<LeaderEpoch>,
+    /// Whether a transaction is open in it.
+    pub has_open: bool,
+    /// Compaction may have taken earlier records in favour of those below this.
+    pub compaction_reach: Offset,
+}
+
 /// What the follower does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Todo {
@@ -66,6 +80,9 @@ pub enum Todo {
     CutTo(Offset),
     /// Empty the log, which begins again there, then [`super::Event::Cut`], and ask on.
     StartAt(Offset),
+    /// The records from there on are not the leader's, and compaction may have taken earlier ones in their favour, which the leader has. Empty the
+    /// log, which begins where it began, then [`super::Event::Cut`], and ask on.
+    CopyAnew(Offset),
     /// Ask where the leader's log begins and ends.
     AskRange,
     /// Ask again after a rest, for the leader or what is known of it may be another one by then.
@@ -79,10 +96,9 @@ impl Replica {
         Some(CopyAsk { leader, leader_epoch: self.assignment.leader_epoch, from: self.log_end, last_epoch })
     }
 
-    /// What an answer means for this log, whose last record is of `last_epoch` by now. The log may be as long as it was when the question was
-    /// asked, and not be the same: it was cut, and copied from another leader.
-    /// `has_open`: whether a transaction is open in it.
-    pub fn copied(&self, asked: &CopyAsk, last_epoch: Option<LeaderEpoch>, has_open: bool, said: LeaderSaid) -> Todo {
+    /// What an answer means for this log.
+    pub fn copied(&self, asked: &CopyAsk, log: OwnLog, said: LeaderSaid) -> Todo {
+        let OwnLog { last_epoch, has_open, .. } = log;
         if self.copy_ask(last_epoch) != Some(*asked) {
             return Todo::Nothing;
         }
@@ -98,14 +114,20 @@ impl Replica {
                 // Nothing to cut is no answer to that question.
                 cut if cut == self.log_end => Todo::Rest,
                 cut if is_unchecked(cut, start) => Todo::StartAt(start),
-                cut => Todo::CutTo(cut),
+                cut => self.cut_to(cut, log),
             },
             LeaderSaid::OutOfRange => Todo::AskRange,
             // The leader's log is the shorter one: it was not in sync when it was made leader, or lost what it had not synced.
-            LeaderSaid::Range { end, .. } if end < self.log_end => Todo::CutTo(end),
+            LeaderSaid::Range { end, .. } if end < self.log_end => self.cut_to(end, log),
             LeaderSaid::Range { start, .. } if self.log_end < start => Todo::StartAt(start),
             LeaderSaid::Range { .. } | LeaderSaid::NotNow | LeaderSaid::Failed => Todo::Rest,
         }
+    }
+
+    /// A replica that may be elected meanwhile is never emptied: one that leads while it is empty would cost all the others their records.
+    fn cut_to(&self, cut: Offset, log: OwnLog) -> Todo {
+        let would_lack_keys = log.start < cut && cut < log.compaction_reach;
+        if would_lack_keys && !self.is_in_sync() && !self.rules.elects_uncleanly { Todo::CopyAnew(cut) } else { Todo::CutTo(cut) }
     }
 
     /// Up to where this log may be the leader's (Kafka's `AbstractFetcherThread.getOffsetTruncationState`). Where the leader names an epoch

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
 
-pub use follow::{CopyAsk, LeaderSaid, Todo};
+pub use follow::{CopyAsk, LeaderSaid, OwnLog, Todo};
 pub use isr::IsrAnswer;
 use isr::Proposal;
 use leader::Follower;
@@ -47,6 +47,8 @@ pub struct ReplicaRules {
     pub min_in_sync: u32,
     /// `replica.lag.time.max.ms`: how long a follower may take to catch up before it leaves the ISR.
     pub lag_ms_max: u64,
+    /// `unclean.leader.election.enable` of the topic: whether a replica that is not in sync may come to lead.
+    pub elects_uncleanly: bool,
 }
 
 /// Where a replica's log is when it is opened.

@@ -125,7 +125,7 @@ impl World {
         };
         let mut random = fastrand::Rng::with_seed(seed);
         let lag_ms = random.u64(10..300);
-        let rules = ReplicaRules { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms };
+        let rules = ReplicaRules { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms, elects_uncleanly: false };
         let marks = LogMarks { start: Offset::ZERO, high_watermark: Offset::ZERO, end: Offset::ZERO };
         let node = |id: i32| Node {
             id: broker(id),
@@ -259,8 +259,10 @@ impl World {
             *own = node.log.end_of(*epoch);
         }
         let Some(replica) = &node.replica else { return };
-        // Any record may be one of a transaction that is open.
-        match replica.copied(&ask, node.log.latest(), true, said) {
+        // Any record may be one of a transaction that is open, and any that is committed may have replaced an earlier one.
+        let own =
+            OwnLog { start: node.log.start, last_epoch: node.log.latest(), has_open: true, compaction_reach: replica.high_watermark() };
+        match replica.copied(&ask, own, said) {
             Todo::Nothing | Todo::Rest => (),
             Todo::Append => {
                 let LeaderSaid::Records { start } = said else { panic!("{said:?} has nothing to append") };
@@ -277,6 +279,10 @@ impl World {
             Todo::CutTo(start) | Todo::StartAt(start) => {
                 node.log.start_at(start);
                 self.step(at, Event::Cut { start, end: start });
+            }
+            Todo::CopyAnew(_) => {
+                node.log.start_at(own.start);
+                self.step(at, Event::Cut { start: own.start, end: own.start });
             }
             Todo::AskRange => {
                 let leader = &self.nodes[self.at(ask.leader)];
@@ -365,7 +371,7 @@ impl World {
         next.eligible.insert(self.nodes[at].id, registration);
         self.elect(next);
         let (assignment, seen, now) = (self.present().clone(), self.history.len(), self.now);
-        let rules = ReplicaRules { min_in_sync: MIN_IN_SYNC, lag_ms_max: self.lag_ms };
+        let rules = ReplicaRules { min_in_sync: MIN_IN_SYNC, lag_ms_max: self.lag_ms, elects_uncleanly: false };
         let node = &mut self.nodes[at];
         let marks = LogMarks { start: node.log.start, high_watermark: node.noted, end: node.log.end() };
         node.registration = registration;

@@ -5,7 +5,7 @@
 //! ```text
 //! replica ME leader=N [epoch=E] [pe=P] isr=N,… [replicas=N,…] [eligible=N[@EPOCH],…] [min=N] [lag=MS] [start=] [hw=] [end=]
 //! assign [leader=] [epoch=] [pe=] [isr=] [replicas=] [eligible=]       what is left out stays; `leader=-` is none
-//! rules [min=] [lag=]
+//! rules [min=] [lag=] [unclean=1]
 //! append END · died N · cut START END · learn HW START
 //! fetch BY END [epoch=] [start=]                                       `epoch=-` says none
 //! answer accepted isr=N,… pe=P | refused | superseded | unanswered [epoch= at=P]
@@ -14,6 +14,7 @@
 //! end-of E [latest=E] [found=E:END] · low START · has N OFFSET
 //! ask [last=E] · said records|range START END|outside|notnow|failed|diverging E|- END [own=E:END]      about the question last asked; last=E: the log's last epoch by now
 //!                                                                      start=N: where the leader's log begins; open=yes: a transaction is
+//!                                                                      own_start=N compacted=N: where its own begins, and how far compaction reaches
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,7 +117,11 @@ impl Stage {
             removing: brokers(words.maybe("removing").unwrap_or_default()),
             eligible: eligible(words.maybe("eligible").unwrap_or(replicas)),
         };
-        let rules = ReplicaRules { min_in_sync: words.number("min", 1) as u32, lag_ms_max: words.number("lag", 30_000) as u64 };
+        let rules = ReplicaRules {
+            min_in_sync: words.number("min", 1) as u32,
+            lag_ms_max: words.number("lag", 30_000) as u64,
+            elects_uncleanly: false,
+        };
         let at = |key| offset(words.maybe(key).unwrap_or("0"));
         let marks = LogMarks { start: at("start"), high_watermark: at("hw"), end: at("end") };
         let now = Tick::from_ms(1_000_000);
@@ -131,6 +136,7 @@ impl Stage {
                 let rules = ReplicaRules {
                     min_in_sync: words.number("min", before.min_in_sync.into()) as u32,
                     lag_ms_max: words.number("lag", before.lag_ms_max as i64) as u64,
+                    elects_uncleanly: words.number("unclean", before.elects_uncleanly.into()) == 1,
                 };
                 self.step(Event::Rules(rules), told);
             }
@@ -238,7 +244,9 @@ impl Stage {
             "said" => {
                 let asked = self.asked.expect("asked before");
                 let last_epoch = named("last").map_or(asked.last_epoch, |text| Some(epoch(text)));
-                format!("{:?}", replica.copied(&asked, last_epoch, named("open").is_some(), heard(words))).to_lowercase()
+                let [start, compaction_reach] = ["own_start", "compacted"].map(|key| named(key).map_or(Offset::ZERO, offset));
+                let own = OwnLog { start, last_epoch, has_open: named("open").is_some(), compaction_reach };
+                format!("{:?}", replica.copied(&asked, own, heard(words))).to_lowercase()
             }
             other => panic!("no command {other}"),
         };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::bug::Bug;
 use crate::log::{Log, LogConfig, OpenAs, Shutdown, TxnProof, ValidBatch};
-use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, LeaderSaid, LogMarks, Replica, ReplicaRules, Ticket, Todo};
+use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, LeaderSaid, LogMarks, OwnLog, Replica, ReplicaRules, Ticket, Todo};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::BatchMut;
 
@@ -195,7 +195,13 @@ impl Part {
             Said::Range { start, end } => LeaderSaid::Range { start: *start, end: *end },
             Said::NotNow => LeaderSaid::NotNow,
         };
-        match self.replica.copied(asked, self.log.latest_epoch(), self.log.first_unstable(self.log.end()).is_some(), heard) {
+        let own = OwnLog {
+            start: self.log.start(),
+            last_epoch: self.log.latest_epoch(),
+            has_open: self.log.first_unstable(self.log.end()).is_some(),
+            compaction_reach: self.log.compaction_reach(self.replica.high_watermark()),
+        };
+        match self.replica.copied(asked, own, heard) {
             Todo::Nothing => Next::AskOn,
             Todo::Append => {
                 let Said::Records { bytes, high_watermark, start } = said else { return Next::AskOn };
@@ -213,15 +219,18 @@ impl Part {
                 self.step(now, Event::Cut { start: self.log.start(), end: self.log.end() }, out);
                 Next::AskOn
             }
-            Todo::StartAt(at) => {
-                self.log.truncate_fully_and_start_at(at, WallMs(1)).expect("the disk is well");
-                self.checked = at;
-                self.step(now, Event::Cut { start: at, end: at }, out);
-                Next::AskOn
-            }
+            Todo::StartAt(at) => self.start_at(now, at, out),
+            Todo::CopyAnew(_) => self.start_at(now, own.start, out),
             Todo::AskRange => Next::AskRange,
             Todo::Rest => Next::Rest,
         }
+    }
+
+    fn start_at(&mut self, now: Tick, at: Offset, out: &mut Vec<Effect>) -> Next {
+        self.log.truncate_fully_and_start_at(at, WallMs(1)).expect("the disk is well");
+        self.checked = at;
+        self.step(now, Event::Cut { start: at, end: at }, out);
+        Next::AskOn
     }
 }
 

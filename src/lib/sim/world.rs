@@ -96,7 +96,7 @@ impl World {
         let folder = folder.expect("a folder");
         let count = if random.u32(0..5) == 0 { 5 } else { 3 };
         let min_in_sync = if random.u32(0..4) == 0 { 1 } else { 2 };
-        let rules = ReplicaRules { min_in_sync, lag_ms_max: 400 };
+        let rules = ReplicaRules { min_in_sync, lag_ms_max: 400, elects_uncleanly: false };
         let voters: Vec<BrokerId> = (1..=count).map(id).collect();
         let node = |number: i32, rate: u64| {
             let place = folder.path().join(number.to_string());

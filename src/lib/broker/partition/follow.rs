@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::log::{AppendError, Log, LogError};
-use crate::replica::{Assignment, CopyAsk, Event, LeaderSaid, Todo};
+use crate::replica::{Assignment, CopyAsk, Event, LeaderSaid, OwnLog, Todo};
 use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
 
 use super::super::notices::Work;
@@ -123,16 +123,15 @@ impl Partition {
         };
         let (committed, start, end) = (state.replica.high_watermark(), log.start(), log.end());
         let has_open = log.first_unstable(log.end()).is_some();
+        let own = OwnLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(committed) };
         // Where more is cut than is lost, for the rest is copied anew.
         let mut lost_from = None;
-        let moved_back = match state.replica.copied(asked, log.latest_epoch(), has_open, said) {
+        let moved_back = match state.replica.copied(asked, own, said) {
             Todo::Nothing => return Ok(Copied::Ignored),
             Todo::AskRange => return Ok(Copied::AskRange),
             Todo::Rest => return Ok(Copied::Rest),
-            // Committed records go, so the leader was not in sync. It has what they took the place of. Not where this replica may be
-            // elected meanwhile: one that leads while it is empty would cost all the others their records.
-            Todo::CutTo(to) if log.may_lack_keys(to, committed) && !state.replica.is_in_sync() && !log.config().topic.elects_uncleanly => {
-                lost_from = Some(to);
+            Todo::CopyAnew(cut) => {
+                lost_from = Some(cut);
                 log.truncate_fully_and_start_at(start, now)
             }
             Todo::CutTo(to) => log.truncate_to(to, now),
