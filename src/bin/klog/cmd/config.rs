@@ -8,7 +8,7 @@ use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::settings::{config_json, for_topics, keeps_less, source_of, value_of};
+use super::settings::{config_json, for_topics, keeps_less, set_by, source_of, tell_remarks, value_of};
 use crate::exit::Failure;
 use crate::flags::{number, setting, texts};
 use crate::output::Talk;
@@ -122,6 +122,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     };
     let before = settings(&session, broker);
     session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
+    tell_remarks(before.values().next().map_or(&[], Vec::as_slice), talk, set_by(changes));
     let mut report = Report::new(talk, "configs", &["broker", "setting", "value", "result"]);
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
@@ -152,7 +153,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 fn settings(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String, Vec<ConfigEntry>> {
     let asked = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
     let admin = session.client.admin().within(TOLD_WITHIN);
-    let told = session.wait(together(asked.iter().map(|resource| admin.configs_of(resource.clone(), false))));
+    let told = session.wait(together(asked.iter().map(|resource| admin.configs_of(resource.clone(), true))));
     asked.into_iter().zip(told).filter_map(|(resource, entries)| Some((resource.name, entries.ok()?))).collect()
 }
 

@@ -1,8 +1,8 @@
 //! Settings of topics and brokers, for every verb that shows, compares or changes them: their words, and which changes cost records.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use klog::client::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigSource, ConfigSynonym};
 use klog::config::Scope;
 use serde_json::{Value, json};
 
@@ -60,15 +60,23 @@ pub fn is_lower_limit(value: &str, other: &str) -> bool {
     limit(value) < limit(other)
 }
 
-/// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise.
-pub fn tell_remarks(described: &[ConfigEntry], talk: Talk, set: &BTreeMap<String, String>) {
-    let is_what_it_does = |name: &str, value: &str| match name {
-        "compression.lz4.level" => value == "1",
-        "file.delete.delay.ms" => value == "0",
+/// Names and values of the changes that give a value.
+pub fn set_by(changes: &[AlterConfig]) -> impl Iterator<Item = (&str, &str)> {
+    changes
+        .iter()
+        .filter_map(|change| if let AlterOp::Set(value) = &change.op { Some((change.name.as_str(), value.as_str())) } else { None })
+}
+
+/// A node of klog's takes every setting of Kafka's, and says in its text where it does otherwise. `described` has to have those texts.
+pub fn tell_remarks<'a>(described: &[ConfigEntry], talk: Talk, set: impl IntoIterator<Item = (&'a str, &'a str)>) {
+    let is_what_it_does = |name: &str, value: &str| match name.strip_prefix("log.").unwrap_or(name) {
+        "compression.lz4.level" | "cleaner.threads" | "num.replica.fetchers" => value == "1",
+        "file.delete.delay.ms" | "segment.delete.delay.ms" => value == "0",
         "local.retention.ms" | "local.retention.bytes" => value == "-2",
         _ => value.eq_ignore_ascii_case("false"),
     };
-    for entry in described.iter().filter(|entry| set.get(&entry.name).is_some_and(|value| !is_what_it_does(&entry.name, value))) {
+    let odd: BTreeSet<&str> = set.into_iter().filter(|(name, value)| !is_what_it_does(name, value)).map(|(name, _)| name).collect();
+    for entry in described.iter().filter(|entry| odd.contains(entry.name.as_str())) {
         if let Some((_, remark)) = entry.documentation.as_deref().and_then(|text| text.split_once(". klog ")) {
             talk.note(format!("{} has no effect: klog {remark}", entry.name));
         }

@@ -14,7 +14,7 @@ use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::settings::{is_same, keeps_less, may_keep_less};
+use crate::cmd::settings::{is_same, keeps_less, may_keep_less, tell_remarks};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
@@ -85,6 +85,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "steps", &["topic", "what", "from", "to", "result"]);
     confirm(&session, &steps, matches, talk)?;
     let mut has_failed = false;
+    let mut done = Vec::new();
     // The steps of a topic's settings go in one request: all of them or none.
     for group in by_request(steps) {
         // It may be the one that a topic was to take the place of which could not be made.
@@ -108,8 +109,20 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 (Err(error), _) => report.fail(step.object(), crate::exit::explain(error)),
             }
         }
+        done.extend(group.into_iter().filter(|_| outcome.is_ok()));
     }
+    remark_on(&session, &done, talk);
     report.finish()
+}
+
+/// Says which of the settings that were given have no effect, once for all topics.
+fn remark_on(session: &Session, done: &[Step], talk: Talk) {
+    // One that a dry run would make cannot be asked about.
+    let is_there = |step: &&Step| !(talk.dry && matches!(step, Step::Create(_)));
+    if let Some(step) = done.iter().filter(is_there).find(|step| !step.settings().is_empty()) {
+        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(step.topic()), true));
+        tell_remarks(&described.unwrap_or_default(), talk, done.iter().flat_map(Step::settings));
+    }
 }
 
 /// In what these topics are not as described, a line for each step that it would take.
@@ -317,6 +330,15 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
 }
 
 impl Step {
+    /// Names and values of the settings that it gives.
+    fn settings(&self) -> Vec<(&str, &str)> {
+        match self {
+            Step::Create(topic) => topic.configs.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            Step::Set { name, to, .. } => vec![(name, to)],
+            Step::Grow { .. } | Step::Replicas { .. } | Step::Unset { .. } | Step::Delete { .. } | Step::Impossible { .. } => Vec::new(),
+        }
+    }
+
     /// Whether it has the brokers delete records that they would have kept.
     fn keeps_less(&self) -> bool {
         matches!(self, Step::Set { name, from: Some(from), to, .. } if keeps_less(name, to, from))

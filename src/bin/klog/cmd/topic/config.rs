@@ -7,7 +7,7 @@ use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSour
 use serde_json::json;
 
 use super::SHOWN_WITHIN;
-use crate::cmd::settings::{DELETING, changed, config_json, is_same, keeps_less, may_keep_less, source_of, tell_remarks, value_of};
+use crate::cmd::settings::{DELETING, changed, config_json, is_same, keeps_less, may_keep_less, set_by, source_of, tell_remarks, value_of};
 use crate::exit::Failure;
 use crate::flags::{items, setting, text, texts};
 use crate::output::Talk;
@@ -75,11 +75,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
         if changes.iter().any(|change| DELETING.contains(&change.name.as_str())) { session.topic_settings(topic).ok() } else { None };
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
-    let set = changes.iter().filter_map(|change| match &change.op {
-        AlterOp::Set(value) => Some((change.name.clone(), value.clone())),
-        _ => None,
-    });
-    tell_remarks(described.as_deref().unwrap_or_default(), talk, &set.collect());
+    tell_remarks(described.as_deref().unwrap_or_default(), talk, set_by(changes));
     if talk.dry {
         return show_plan(&described?, talk, topic, changes);
     }

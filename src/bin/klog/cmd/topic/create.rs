@@ -44,7 +44,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     })));
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry && !configs.is_empty()) {
         let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(name), true));
-        tell_remarks(&described.unwrap_or_default(), talk, &configs);
+        tell_remarks(&described.unwrap_or_default(), talk, configs.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     }
     for (name, outcome) in outcomes {
         match outcome {
