@@ -82,7 +82,7 @@ fn quotas_are_set_and_removed() {
     refused(&node, &["quota", "remove", "--user", "alice", "consumer_byte_rate"], b"", 1, "has no consumer_byte_rate");
     ok(&node, &["quota", "remove", "--user", "alice", "request_percentage"], b"");
     ok(&node, &["quota", "remove", "--user", "alice"], b"");
-    ok(&node, &["quota", "remove", "--ip", "10.0.0.1"], b"");
+    ok(&node, &["quota", "remove", "--ip", "::FFFF:10.0.0.1"], b"");
     check(&node, &["quota", "list", "--no-headers"], others);
 }
 

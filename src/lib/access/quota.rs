@@ -25,6 +25,11 @@ pub enum Named {
 }
 
 impl Named {
+    /// What is looked for under this name among parts of that kind: an address is the same however it is written.
+    pub fn sought(kind: &str, name: &str) -> Named {
+        address(name).ok().filter(|_| kind == IP).unwrap_or_else(|| Named::Name(name.to_owned()))
+    }
+
     /// The name, where there is one: the wire's null is the default.
     pub fn name(&self) -> Option<&str> {
         match self {

@@ -64,7 +64,7 @@ fn wanted(components: &[RequestComponent]) -> Result<BTreeMap<&str, Match>, (Err
             return Err((ErrorCode::UnsupportedVersion, format!("Custom entity type '{kind}' not supported")));
         }
         let is = match (match_type, match_name) {
-            (0, Some(name)) => Match::Exactly(Named::Name(name.clone())),
+            (0, Some(name)) => Match::Exactly(Named::sought(kind, name)),
             (1, None) => Match::Exactly(Named::Default),
             (2, None) => Match::Any,
             (0..=2, _) => return refused(format!("Match type {match_type} of {kind} does not go with the name {match_name:?}.")),
