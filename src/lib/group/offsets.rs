@@ -89,15 +89,14 @@ impl Offsets {
         set.chain(self.staged.partitions().cloned()).collect()
     }
 
-    /// Those of one topic in that life of it, or in one that nobody noted. Not where a transaction may bring one for the next topic of that name,
-    /// which would be forgotten with it: it takes the old one's place by itself.
+    /// Those of one topic in that life of it, or in one that nobody noted. Not where there is one for the next topic of that name, or a transaction
+    /// may bring one, which would be forgotten with it: that takes the old one's place by itself.
     pub(super) fn in_topic(&self, topic: &TopicName, id: TopicId) -> BTreeSet<PartitionIndex> {
         let is_of_it = |committed: &Committed| committed.topic_id.is_none_or(|known| known == id);
-        let set = self.by_topic.get(topic).into_iter().flatten().map(|(partition, (_, committed))| (*partition, committed));
-        let staged = || self.staged.iter().filter(|(at, _)| at.topic == *topic).map(|(at, committed)| (at.partition, committed));
-        let followed: BTreeSet<PartitionIndex> = staged().filter(|(_, next)| !is_of_it(next)).map(|(partition, _)| partition).collect();
-        let gone = set.chain(staged()).filter(|(partition, committed)| is_of_it(committed) && !followed.contains(partition));
-        gone.map(|(partition, _)| partition).collect()
+        let set = || self.by_topic.get(topic).into_iter().flatten().map(|(partition, (_, committed))| (*partition, committed));
+        let all = || set().chain(self.staged.iter().filter(|(at, _)| at.topic == *topic).map(|(at, committed)| (at.partition, committed)));
+        let followed: BTreeSet<PartitionIndex> = all().filter(|(_, next)| !is_of_it(next)).map(|(partition, _)| partition).collect();
+        all().map(|(partition, _)| partition).filter(|partition| !followed.contains(partition)).collect()
     }
 }
 

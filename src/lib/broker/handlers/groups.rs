@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::group::{Generation, GroupError, InstanceId, MemberId, Reply, Whom};
+use crate::group::{CommitOffsets, Event, Generation, GroupError, InstanceId, MemberId, OffsetToCommit, Reply, Ticket, Whom};
 use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::error::ErrorCode;
 
 use super::super::context::Context;
 use super::super::coordinators::Unavailable;
+use super::super::node::Node;
 use super::super::partitions::Topic;
 use super::super::to_wire;
 
@@ -41,6 +42,17 @@ pub fn partition_of(topic: Option<&Arc<Topic>>, index: i32) -> Option<TopicParti
     (usize::try_from(index).ok()? < topic.partitions.len()).then(|| TopicPartition { topic: topic.name.clone(), partition })
 }
 
+/// The event of a commit, without the offsets and their `places` whose topics have gone since they were looked up. To be made under the coordinator's
+/// lock: a commit that has waited would take the place of one for the next topic of that name.
+pub fn commit_event<P>(node: &Node, ticket: Ticket, mut commit: CommitOffsets, places: &mut Vec<P>) -> Event {
+    let table = node.partitions.table();
+    let is_there = |one: &OffsetToCommit| one.committed.topic_id.is_some_and(|id| table.topic_by_id(id).is_some());
+    let mut offsets = commit.offsets.iter();
+    places.retain(|_| offsets.next().is_some_and(is_there));
+    commit.offsets.retain(is_there);
+    Event::Commit(ticket, commit)
+}
+
 /// A text with 128 random bits in it, in the form of a UUID.
 pub fn fresh_id() -> Arc<str> {
     let mut bytes = [0; 16];
@@ -64,5 +76,43 @@ pub(super) use ask;
 
 /// Deletes one group.
 pub async fn delete(cx: &Context, group: &str) -> Result<Result<(), GroupError>, Unavailable> {
-    ask!(cx, group, Delete, |ticket| crate::group::Event::Delete(ticket, group.into()))
+    ask!(cx, group, Delete, |ticket| Event::Delete(ticket, group.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::Server;
+    use crate::broker::groups::OFFSETS_TOPIC;
+    use crate::group::Committed;
+    use crate::types::{Uuid, WallMs};
+
+    #[tokio::test]
+    async fn a_commit_that_has_waited_leaves_out_the_topic_before() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let server = Server::alone(folder.path()).await;
+        let node = server.node();
+        let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
+        let table = node.partitions.table();
+        let topic = table.topic(OFFSETS_TOPIC);
+        let offset = |topic_id| OffsetToCommit {
+            partition: partition_of(topic, 0).expect("is there"),
+            committed: Committed {
+                offset: 7,
+                leader_epoch: None,
+                metadata: "".into(),
+                committed_at: WallMs(0),
+                expires_at: None,
+                topic_id,
+            },
+        };
+        let present = topic.map(|topic| topic.id);
+        let offsets = vec![offset(Some(Uuid::from_random([1; 16]))), offset(present)];
+        let commit =
+            CommitOffsets { whom: whom("g", "", None, -1), knows_missing_groups: true, retention_ms: None, producer_id: None, offsets };
+        let mut places = vec!["before", "present"];
+        let Event::Commit(_, commit) = commit_event(node, 0, commit, &mut places) else { panic!("is no commit") };
+        assert_eq!((commit.offsets.iter().map(|one| one.committed.topic_id).collect(), places), (vec![present], vec!["present"]));
+        server.stop().await.expect("stops");
+    }
 }

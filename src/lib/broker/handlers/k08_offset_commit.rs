@@ -1,7 +1,7 @@
 //! Key 8, OffsetCommit: a group's offsets are kept.
 
 use crate::access::AclOperation;
-use crate::group::{CommitOffsets, Committed, Event, OffsetToCommit, Reply};
+use crate::group::{CommitOffsets, Committed, OffsetToCommit, Reply};
 use crate::types::{LeaderEpoch, WallMs};
 use crate::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, RequestPartition, ResponsePartition, ResponseTopic};
 use crate::wire::error::ErrorCode;
@@ -9,7 +9,7 @@ use crate::wire::error::ErrorCode;
 use super::super::context::Context;
 use super::super::rights::On;
 use super::super::to_wire;
-use super::groups::{ask, partition_of, whom};
+use super::groups::{ask, commit_event, partition_of, whom};
 
 /// From here on topics come by id.
 const IDS_FROM: i16 = 10;
@@ -59,7 +59,7 @@ pub async fn handle(cx: &Context, version: i16, request: OffsetCommitRequest) ->
             producer_id: None,
             offsets,
         };
-        let codes = match ask!(cx, &request.group_id, Commit, |ticket| Event::Commit(ticket, commit)) {
+        let codes = match ask!(cx, &request.group_id, Commit, |ticket| commit_event(&cx.node, ticket, commit, &mut places)) {
             Ok(Ok(answers)) => answers.into_iter().map(|answer| answer.map_or_else(to_wire::commit, |()| ErrorCode::None)).collect(),
             Ok(Err(error)) => vec![to_wire::commit(error); places.len()],
             Err(unavailable) => vec![to_wire::unavailable(unavailable); places.len()],

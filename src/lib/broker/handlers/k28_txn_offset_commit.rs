@@ -1,7 +1,7 @@
 //! Key 28, TxnOffsetCommit: offsets of a group that count when a producer's transaction is committed (KIP-98, KIP-447).
 
 use crate::access::AclOperation;
-use crate::group::{CommitOffsets, Committed, Event, OffsetToCommit, Reply};
+use crate::group::{CommitOffsets, Committed, OffsetToCommit, Reply};
 use crate::types::{LeaderEpoch, WallMs};
 use crate::wire::api::k28_txn_offset_commit::{
     RequestPartition, ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
@@ -13,7 +13,7 @@ use super::super::context::Context;
 use super::super::rights::On;
 use super::super::to_wire;
 use super::super::txn::InTxn;
-use super::groups::{partition_of, whom};
+use super::groups::{commit_event, partition_of, whom};
 
 /// First version whose clients take TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_VERSION: i16 = 4;
@@ -52,7 +52,7 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
         topics.push(ResponseTopic { name: asked.name.clone(), partitions });
     }
     if !offsets.is_empty() {
-        let codes = match stage(cx, version, &request, offsets).await {
+        let codes = match stage(cx, version, &request, offsets, &mut places).await {
             Ok(codes) => codes,
             Err(code) => vec![code; places.len()],
         };
@@ -63,12 +63,13 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
     TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() }
 }
 
-/// One code for each offset, or one for all.
+/// One code for each offset that keeps its place, or one for all.
 async fn stage(
     cx: &Context,
     version: i16,
     request: &TxnOffsetCommitRequest,
     offsets: Vec<OffsetToCommit>,
+    places: &mut Vec<(usize, usize)>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     let asked = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
     let by = ProducerStamp { id: request.producer_id, epoch: request.producer_epoch, base_sequence: -1 };
@@ -83,7 +84,7 @@ async fn stage(
         producer_id: Some(by.id),
         offsets,
     };
-    match cx.node.ask_group_in_transaction(&request.group_id, (by, proof), |ticket| Event::Commit(ticket, commit)).await {
+    match cx.node.ask_group_in_transaction(&request.group_id, (by, proof), |ticket| commit_event(&cx.node, ticket, commit, places)).await {
         Ok(Reply::Commit(Ok(answers))) => {
             Ok(answers.into_iter().map(|answer| answer.map_or_else(to_wire::commit, |()| ErrorCode::None)).collect())
         }
