@@ -47,6 +47,8 @@ struct UnderWay {
     append: AppendId,
     records: Vec<Record>,
     reply: Option<(Ticket, Replied)>,
+    /// What the operator is told once they are committed.
+    notice: Option<Effect>,
 }
 
 impl Transactions {
@@ -150,7 +152,7 @@ impl Transactions {
             assert!(!slot.is_changing, "an id changes by one record at a time");
             slot.is_changing = true;
         }
-        self.appends.push_back(UnderWay { append, records: records.clone(), reply });
+        self.appends.push_back(UnderWay { append, records: records.clone(), reply, notice: None });
         out.push(Effect::Append(append, records));
     }
 
@@ -158,6 +160,7 @@ impl Transactions {
         if let Some((ticket, replied)) = done.reply {
             out.push(Effect::Reply(ticket, Ok(replied)));
         }
+        out.extend(done.notice);
         for (id, txn) in done.records {
             let slot = self.ids.get_mut(&id).expect("an id that changes stays");
             slot.is_changing = false;
@@ -246,10 +249,13 @@ impl Transactions {
 
     fn abort_overdue(&mut self, now: Now, out: &mut Vec<Effect>) {
         let overdue = self.resting(|txn| txn.is_overdue(now.wall));
-        out.extend(overdue.iter().map(|(id, txn)| Effect::TimedOut(id.clone(), txn.timeout_ms)));
-        let aborts: Vec<Record> = overdue.into_iter().map(|(id, txn)| (id, Some(fence(txn, now.wall)))).collect();
-        for abort in aborts {
-            self.append(vec![abort], None, out);
+        let aborts: Vec<_> = overdue.into_iter().map(|(id, txn)| (id, txn.timeout_ms, fence(txn, now.wall))).collect();
+        for (id, timeout_ms, abort) in aborts {
+            self.append(vec![(id.clone(), Some(abort))], None, out);
+            // Not before: a coordinator that is cut off tries again and again, while another may commit the transaction.
+            if let Some(under_way) = self.appends.back_mut() {
+                under_way.notice = Some(Effect::TimedOut(id, timeout_ms));
+            }
         }
     }
 
