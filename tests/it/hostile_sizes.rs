@@ -228,7 +228,7 @@ fn the_controller_takes_only_so_much_text_from_one_request() {
 fn a_partition_that_is_named_again_and_again_gets_one_marker() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t"], b"");
-    let topic = k27::RequestTopic { name: "t".to_owned(), partition_indexes: vec![0; 500] };
+    let topic = k27::RequestTopic { name: "t".to_owned(), partition_indexes: vec![0; 500], ..Default::default() };
     let marker = k27::RequestMarker { producer_id: 7, topics: vec![topic; 2], ..Default::default() };
     let answer = Raw::connect(node.address()).unwrap().call(1, &k27::WriteTxnMarkersRequest { markers: vec![marker] });
     let codes: Vec<i16> = answer.markers[0].topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code).collect();

@@ -63,7 +63,7 @@ async fn write(nodes: &Nodes, number: i32, producer_id: i64, base_sequence: i32)
 }
 
 async fn end(nodes: &Nodes, number: i32, producer_id: i64, commits: bool) -> ErrorCode {
-    let topic = k27::RequestTopic { name: TOPIC.into(), partition_indexes: vec![0] };
+    let topic = k27::RequestTopic { name: TOPIC.into(), partition_indexes: vec![0], ..Default::default() };
     let marker = k27::RequestMarker {
         producer_id,
         producer_epoch: 0,

@@ -83,11 +83,11 @@ impl OwnLog {
         self.partition.marks(None).is_ok()
     }
 
-    /// Whether the image goes as far as this leadership: partitions follow an image before it is shown.
+    /// Whether the image is one of this leadership's time: partitions follow an image before it is shown.
     pub fn is_shown_in(&self, image: &ClusterImage) -> bool {
         let at = self.partition.tp();
         let shown = image.topic(at.topic.as_str()).and_then(|topic| topic.partition(at.partition));
-        shown.is_some_and(|shown| self.leader_epoch <= shown.leader_epoch)
+        shown.is_some_and(|shown| self.leader_epoch == shown.leader_epoch)
     }
 
     /// Waits until all that the log holds now is committed: what an earlier leader acknowledged is among that, though this node may not know

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::config::BrokerConfig;
 use crate::group::{Assignor, EndTransaction, Event, GroupError, GroupRules, Groups, Migration, Now, Reply, Ticket};
 use crate::log::{EndTxn, TxnProof};
-use crate::types::{Clock as _, TopicId, TopicName};
+use crate::types::{Clock as _, LeaderEpoch, TopicId, TopicName};
 use crate::wire::records::ProducerStamp;
 
 use super::coordinators::{Coordinators, Unavailable};
@@ -49,12 +49,17 @@ impl Node {
     }
 
     /// Ends a producer's transaction in a partition of `__consumer_offsets`: the marker is committed and what was staged counts, or is gone.
+    /// Only under `leader_epoch`, where one is given.
     pub async fn end_offsets_transaction(
         self: Arc<Self>,
         partition: Arc<Partition>,
+        leader_epoch: Option<LeaderEpoch>,
         end: EndTxn,
     ) -> Result<Result<(), GroupError>, Unavailable> {
         let coordinator = self.groups.coordinators.over(&self, &partition)?;
+        if leader_epoch.is_some_and(|meant| meant != coordinator.log.leader_epoch()) {
+            return Err(Unavailable::NotCoordinator);
+        }
         let event = EndTransaction { producer_id: end.producer_id, commits: end.commits };
         match coordinator.ask(&self, Within::End(end), |ticket| Event::EndTransaction(ticket, event)).await? {
             Reply::EndTransaction(ended) => Ok(ended),

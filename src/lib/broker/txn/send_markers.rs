@@ -44,12 +44,12 @@ pub(super) async fn write(coordinator: Arc<Coordinator<OfTransactions>>, node: W
 /// Tells each leader once, all of them at the same time, and takes out of `left` who knows.
 async fn tell(node: &Arc<Node>, coordinator: &Coordinator<OfTransactions>, marking: &Marking, left: &mut BTreeSet<TopicPartition>) {
     let by_leader = by_leader(&node.image(), &coordinator.log, left);
-    let marker = |partitions: &[TopicPartition]| marker(coordinator, marking, partitions);
+    let marker = |topics| marker(coordinator, marking, topics);
     let (mut here, mut there) = (None, Vec::new());
-    for (leader, partitions) in &by_leader {
-        match *leader == node.id() {
-            true => here = Some(marker(partitions)),
-            false => there.push(send(node, *leader, marker(partitions))),
+    for (leader, topics) in by_leader {
+        match leader == node.id() {
+            true => here = Some(marker(topics)),
+            false => there.push(send(node, leader, marker(topics))),
         }
     }
     if let Some(marker) = here {
@@ -65,29 +65,33 @@ async fn tell(node: &Arc<Node>, coordinator: &Coordinator<OfTransactions>, marki
 
 /// Who leads what is left. A partition that is no more needs no marker; one without a leader waits for one. A new coordinator may be at work
 /// before the image is shown that made it one: an older image may lack a topic that has just been made, or show the one that had its name, so all wait.
-fn by_leader(image: &ClusterImage, log: &OwnLog, left: &mut BTreeSet<TopicPartition>) -> BTreeMap<BrokerId, Vec<TopicPartition>> {
-    let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+///
+/// Each is named by its topic's id and its leader's epoch. A marker may be held up for long, and be written elsewhere meanwhile: where producers
+/// keep their epoch, nothing else tells it from the end of their next transaction.
+fn by_leader(image: &ClusterImage, log: &OwnLog, left: &mut BTreeSet<TopicPartition>) -> BTreeMap<BrokerId, Vec<RequestTopic>> {
+    let mut by_leader: BTreeMap<BrokerId, Vec<RequestTopic>> = BTreeMap::new();
     if !log.is_shown_in(image) {
         return by_leader;
     }
     left.retain(|at| {
-        let partition = image.topic(at.topic.as_str()).and_then(|topic| topic.partition(at.partition));
-        if let Some(leader) = partition.and_then(|partition| partition.leader) {
-            by_leader.entry(leader).or_default().push(at.clone());
-        }
-        partition.is_some()
+        let Some(topic) = image.topic(at.topic.as_str()) else { return false };
+        let Some(partition) = topic.partition(at.partition) else { return false };
+        let Some(leader) = partition.leader else { return true };
+        let topics = by_leader.entry(leader).or_default();
+        let mut named = topics.pop_if(|last| last.topic_id == topic.id).unwrap_or_else(|| RequestTopic {
+            name: at.topic.to_string(),
+            topic_id: topic.id,
+            ..RequestTopic::default()
+        });
+        named.partition_indexes.push(at.partition.get());
+        named.leader_epochs.push(partition.leader_epoch.get());
+        topics.push(named);
+        true
     });
     by_leader
 }
 
-fn marker(coordinator: &Coordinator<OfTransactions>, marking: &Marking, partitions: &[TopicPartition]) -> RequestMarker {
-    let mut topics: Vec<RequestTopic> = Vec::new();
-    for TopicPartition { topic, partition } in partitions {
-        match topics.last_mut().filter(|last| last.name == topic.as_str()) {
-            Some(last) => last.partition_indexes.push(partition.get()),
-            None => topics.push(RequestTopic { name: topic.to_string(), partition_indexes: vec![partition.get()] }),
-        }
-    }
+fn marker(coordinator: &Coordinator<OfTransactions>, marking: &Marking, topics: Vec<RequestTopic>) -> RequestMarker {
     RequestMarker {
         producer_id: marking.producer.id.get(),
         producer_epoch: marking.producer.epoch.get(),
@@ -145,7 +149,9 @@ async fn send_all(node: Arc<Node>, to: BrokerId) {
 mod tests {
     use super::*;
     use crate::broker::Server;
+    use crate::broker::groups::OFFSETS_TOPIC;
     use crate::broker::txn::TRANSACTIONS_TOPIC;
+    use crate::types::Uuid;
 
     #[tokio::test]
     async fn only_an_image_of_its_own_time_tells_a_coordinator_where_markers_go() {
@@ -160,6 +166,29 @@ mod tests {
             let mut left = BTreeSet::from([unknown.clone(), partition.tp().clone()]);
             let told = by_leader(&node.image(), &OwnLog::new(partition.clone(), epoch), &mut left);
             assert_eq!((left.len(), told.len()), (left_count, told_count), "led under {epoch}, shown under {shown}");
+        }
+        server.stop().await.expect("stops");
+    }
+
+    #[tokio::test]
+    async fn a_marker_is_for_one_topic_and_one_leadership() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let server = Server::alone(folder.path()).await;
+        let node = server.node();
+        let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC, OFFSETS_TOPIC]).await;
+        let own = node.partition_here(TRANSACTIONS_TOPIC, "t").expect("is led here");
+        let log = OwnLog::new(own.clone(), own.marks(None).expect("is led here").leader_epoch);
+        for to in [own, node.partition_of_group("g").expect("is led here")] {
+            let meant =
+                by_leader(&node.image(), &log, &mut BTreeSet::from([to.tp().clone()])).remove(&node.id()).expect("goes here").remove(0);
+            let of_another_topic = RequestTopic { topic_id: Uuid::from_random([1; 16]), ..meant.clone() };
+            let of_another_time = RequestTopic { leader_epochs: vec![meant.leader_epochs[0] + 1], ..meant.clone() };
+            for (topic, is_taken) in [(of_another_topic, false), (of_another_time, false), (meant, true)] {
+                let markers = vec![RequestMarker { topics: vec![topic.clone()], ..RequestMarker::default() }];
+                let mut left = BTreeSet::from([to.tp().clone()]);
+                take_told(&node.write_txn_markers(WriteTxnMarkersRequest { markers }).await.markers[0], &mut left);
+                assert_eq!((left.is_empty(), to.high_watermark().get()), (is_taken, is_taken.into()), "{topic:?}");
+            }
         }
         server.stop().await.expect("stops");
     }

@@ -1,7 +1,7 @@
 //! The markers that end transactions, written into the partitions that this node leads. Owns which partition gets which and what became of
 //! it; must never know why a transaction ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use crate::log::{EndTxn, ValidBatch};
 use crate::replica::Acks;
-use crate::types::{Clock as _, Tick};
+use crate::types::{Clock as _, LeaderEpoch, Tick, TopicId, Uuid};
 use crate::wire::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
@@ -25,6 +25,13 @@ use super::super::to_wire;
 const EPOCH_RAISING_VERSION: i8 = 2;
 /// How long markers may take to be committed, in milliseconds.
 const COMMIT_MS_MAX: u64 = 30_000;
+
+/// What a marker is meant for, where its sender says so: any other refuses it.
+#[derive(Clone, Copy)]
+struct Meant {
+    topic: Option<TopicId>,
+    leader_epoch: Option<LeaderEpoch>,
+}
 
 /// One marker's way into one partition.
 enum Marked {
@@ -48,8 +55,8 @@ impl Node {
             let mut topics = Vec::new();
             for (name, indexes) in each_once(marker.topics) {
                 let mut marked = Vec::with_capacity(indexes.len());
-                for index in indexes {
-                    marked.push((index, self.mark(&name, index, &end).await));
+                for (index, meant) in indexes {
+                    marked.push((index, self.mark(&name, index, meant, &end).await));
                     // A request may have millions of them, and others need the thread.
                     tokio::task::consume_budget().await;
                 }
@@ -73,18 +80,21 @@ impl Node {
     }
 
     /// Writes one marker. Waits for nothing.
-    async fn mark(self: &Arc<Self>, topic: &str, index: i32, end: &EndTxn) -> Marked {
+    async fn mark(self: &Arc<Self>, topic: &str, index: i32, meant: Meant, end: &EndTxn) -> Marked {
         if end.producer_id < 0 || end.producer_epoch < 0 {
             return Marked::Done(ErrorCode::InvalidProducerEpoch);
         }
         let table = self.partitions.table();
         let known = table.topic(topic);
+        if known.zip(meant.topic).is_some_and(|(known, meant)| known.id != meant) {
+            return Marked::Done(ErrorCode::InconsistentTopicId);
+        }
         let Some(partition) = known.and_then(|topic| topic.partition(index)) else {
             return Marked::Done(self.not_here(known, index));
         };
         if topic == OFFSETS_TOPIC {
             // Offsets count from the marker on, so it goes through the coordinator that has staged them.
-            let ending = self.clone().end_offsets_transaction(Arc::clone(partition), *end);
+            let ending = self.clone().end_offsets_transaction(Arc::clone(partition), meant.leader_epoch, *end);
             let mut ending: Pin<Box<dyn Future<Output = ErrorCode> + Send>> = Box::pin(async move { to_wire::ended(ending.await) });
             return match poll_fn(|task| Poll::Ready(ending.as_mut().poll(task))).await {
                 Poll::Ready(code) => Marked::Done(code),
@@ -92,7 +102,7 @@ impl Node {
             };
         }
         let (tick, now) = (self.clock.tick(), self.clock.wall());
-        match partition.append(&ValidBatch::marker(end, now), Acks::All, tick, now) {
+        match partition.append_under(meant.leader_epoch, &ValidBatch::marker(end, now), Acks::All, tick, now) {
             Ok(written) if !written.must_wait(Acks::All) => Marked::Done(ErrorCode::None),
             Ok(written) => {
                 let flush = written.needs_flush.then(|| self.flushes.begin(partition, written.end(), now));
@@ -118,10 +128,12 @@ impl Node {
 }
 
 /// A partition that is named twice gets one marker and one answer, as in Kafka.
-fn each_once(topics: Vec<RequestTopic>) -> BTreeMap<String, BTreeSet<i32>> {
-    let mut named = BTreeMap::<_, BTreeSet<_>>::new();
-    for topic in topics {
-        named.entry(topic.name).or_default().extend(topic.partition_indexes);
+fn each_once(topics: Vec<RequestTopic>) -> BTreeMap<String, BTreeMap<i32, Meant>> {
+    let mut named = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for RequestTopic { name, partition_indexes, topic_id, leader_epochs } in topics {
+        let topic = Some(topic_id).filter(|id| *id != Uuid::ZERO);
+        let epochs = leader_epochs.into_iter().map(LeaderEpoch::new).chain(std::iter::repeat(None));
+        named.entry(name).or_default().extend(partition_indexes.into_iter().zip(epochs.map(|leader_epoch| Meant { topic, leader_epoch })));
     }
     named
 }

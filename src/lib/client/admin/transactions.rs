@@ -191,7 +191,11 @@ impl Admin {
                 producer_id: producer.id.get(),
                 producer_epoch: producer.epoch.get(),
                 transaction_result: false,
-                topics: vec![MarkerTopic { name: tp.topic.as_str().to_owned(), partition_indexes: vec![tp.partition.get()] }],
+                topics: vec![MarkerTopic {
+                    name: tp.topic.as_str().to_owned(),
+                    partition_indexes: vec![tp.partition.get()],
+                    ..MarkerTopic::default()
+                }],
                 coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
                 ..RequestMarker::default()
             }],

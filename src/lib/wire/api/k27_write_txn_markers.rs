@@ -1,6 +1,7 @@
 //! Key 27, WriteTxnMarkers: versions 1-2, flexible from 1.
 //! Owns the shape of both messages; must never know what a broker does with them.
 
+use crate::types::Uuid;
 use crate::wire::codec::message;
 
 message! {
@@ -17,10 +18,13 @@ message! {
         coordinator_epoch: i32 => 0..,
         transaction_version: i8 => 2..,
     }
-    /// Part of the request of key 27.
+    /// Part of the request of key 27. The tagged fields are klog's own: by them a coordinator says which topic of that name it means, and which
+    /// leadership of each partition, in their order.
     RequestTopic {
         name: String => 0..,
         partition_indexes: Vec<i32> => 0..,
+        topic_id: Uuid => 2..; tag 10000,
+        leader_epochs: Vec<i32> => 2..; tag 10001,
     }
     /// Response of key 27, versions 1-2.
     WriteTxnMarkersResponse {
