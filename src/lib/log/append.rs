@@ -345,7 +345,8 @@ impl Log {
         // Where it can, the disk learns how long this one is before it learns that another follows.
         self.append_open()?.seal()?;
         // Where it cannot be made, the next roll tries again.
-        self.has_gapless_note = self.has_gapless_note || std::fs::File::create(Kind::Gapless.path(&folder, self.active().base)).is_ok();
+        let base = self.active().base;
+        self.gapless_from = self.gapless_from.or_else(|| std::fs::File::create(Kind::Gapless.path(&folder, base)).ok().map(|_| base));
         let next = Segment::empty(self.end, now);
         // The spare gets its name last: it is not empty, so a start could not tell it from a segment if this roll came to nothing.
         let is_spare = self.spare_is_ready() && self.roll_close(&folder).and_then(|()| self.spare_take()).is_ok();

@@ -23,11 +23,10 @@ use std::sync::Arc;
 use super::clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 use super::error::io_at;
 use super::flush::sync_segment;
-use super::open::files_of;
 use super::pieces::Pieces;
 use super::producers::Producer;
 use super::segment::{Kind, Segment};
-use super::{AbortedTxn, Log, LogError, ReadError};
+use super::{AbortedTxn, Log, LogConfig, LogError, ReadError};
 use crate::os::{LogFile, remove_tree, sync_folder};
 use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchView, split_batches};
@@ -51,8 +50,7 @@ pub struct CompactJob {
     rules: CleanRules,
     /// The aborted transactions that end in the segments, and maybe some behind.
     aborted: Vec<AbortedTxn>,
-    segment_bytes_max: u64,
-    index_interval_bytes: u32,
+    config: Arc<LogConfig>,
     cuts_count: u64,
     /// How many keys are remembered.
     keys_max: usize,
@@ -77,6 +75,7 @@ pub struct Compacted {
     sources: Vec<Source>,
     /// With this one everything below is compacted; `None` where others follow.
     clean_to: Option<Offset>,
+    config: Arc<LogConfig>,
     cuts_count: u64,
 }
 
@@ -119,13 +118,11 @@ impl CompactJob {
     }
 
     fn run_each(mut self, work: &Path, mut exchange: impl FnMut(&mut Compacted) -> Result<bool, LogError>) -> Result<(), LogError> {
-        let (keys, end) = self.run_keys().map_err(io_at(&*self.folder))?;
+        // The disk knows how far there may be gaps before there are any: a start would take them for a power cut's work.
+        let (keys, end) = sync_folder(&self.folder).and_then(|()| self.run_keys()).map_err(io_at(&*self.folder))?;
         self.end = end;
-        self.run_note()?;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
         self.sources.retain(|source| source.base < end);
-        // A transaction that is open in one of these snapshots may lose its marker now: whoever went back to it would wait for that for ever.
-        self.sources.iter().try_for_each(|source| Step::Go(Kind::Snapshot.path(&self.folder, source.base)).take())?;
         let sources = std::mem::take(&mut self.sources).into_iter();
         // Retention may have taken some by the time it is their turn.
         let mut sources = sources.filter(|source| Kind::Log.path(&self.folder, source.base).exists()).peekable();
@@ -139,14 +136,6 @@ impl CompactJob {
             sync_folder(&self.folder).and_then(|()| remove_tree(work)).map_err(io_at(&*self.folder))?;
         }
         Ok(())
-    }
-
-    /// Has the disk know how far there may be gaps, before there are any: a start would take them for a power cut's work.
-    fn run_note(&self) -> Result<(), LogError> {
-        let (before, path) = (files_of(Kind::Gapless, &self.folder)?, |to| Kind::Gapless.path(&self.folder, to));
-        let Some(to) = before.iter().max().map(|from| self.end.max(*from)) else { return Ok(()) };
-        File::create(path(to)).and_then(|_| sync_folder(&self.folder)).map_err(io_at(path(to)))?;
-        before.into_iter().filter(|old| *old < to).try_for_each(|old| Step::Go(path(old)).take())
     }
 
     /// The last offset of each key, and how far that is known: where the memory for keys runs out, everything from there on is left for the
@@ -199,21 +188,21 @@ impl CompactJob {
             taken.push(source);
             next = sources.next_if(|next| {
                 let has_number = (next.end - segment.base).get() <= i64::from(i32::MAX);
-                has_number && segment.bytes_len + next.bytes_len <= self.segment_bytes_max
+                has_number && segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into()
             });
         }
         self.run_aborted(&mut segment, &taken, &cleaner.take_bare_markers(), work);
         is_changed |= 1 < taken.len() || taken.iter().any(|source| source.aborted_count != segment.aborted.count());
         let segments = if is_changed { vec![self.run_sync(segment, &taken, work)?] } else { Vec::new() };
         let clean_to = sources.peek().is_none().then_some(self.end);
-        Ok(Some(Compacted { segments, sources: taken, clean_to, cuts_count: self.cuts_count }))
+        Ok(Some(Compacted { segments, sources: taken, clean_to, config: Arc::clone(&self.config), cuts_count: self.cuts_count }))
     }
 
     /// Moves batches to the end of a new segment.
     fn run_write(&self, segment: &mut Segment, batches: &mut Vec<u8>, work: &Path) -> io::Result<()> {
         segment.file(work)?.write_at(segment.bytes_len, batches)?;
         for batch in split_batches(batches) {
-            segment.appended(batch.map_err(io::Error::other)?.header(), work, self.index_interval_bytes);
+            segment.appended(batch.map_err(io::Error::other)?.header(), work, self.config.topic.index_interval_bytes);
         }
         batches.clear();
         Ok(())
@@ -310,8 +299,24 @@ impl Log {
     /// Below where records may have made compaction take earlier ones, where those before `committed` were open to it. A log that is cut below
     /// that would lack their keys for good.
     pub fn compaction_reach(&self, committed: Offset) -> Offset {
-        let open = if self.config.topic.compact { committed.min(self.active_base()) } else { Offset::ZERO };
-        open.max(self.cleaned_to)
+        // After a crash `committed` and what was cleaned are some seconds old; the note is not.
+        let open = committed.min(self.active_base()).max(self.gapless_from.unwrap_or(Offset::ZERO));
+        let reach = if self.config.topic.compact { open.max(self.cleaned_to) } else { self.cleaned_to };
+        // A transaction's values count because of its marker, which may lie far behind them.
+        if self.start < reach && self.producers.have_markers() { reach.max(committed) } else { reach }
+    }
+
+    /// Has the file of [`Kind::Gapless`], where there is one, name another offset; without one it goes.
+    pub(super) fn move_gapless_note(&mut self, to: Option<Offset>) -> Result<(), LogError> {
+        let Some(from) = self.gapless_from else { return Ok(()) };
+        let path = |at| Kind::Gapless.path(&self.folder, at);
+        match to {
+            Some(to) if path(from).exists() => Step::Come { from: path(from), to: path(to) }.take()?,
+            // One that was removed by hand says nothing any more.
+            Some(_) | None => return Step::Go(path(from)).take().map(|()| self.gapless_from = None),
+        }
+        self.gapless_from = to;
+        Ok(())
     }
 
     /// Takes note of what an earlier run compacted (Kafka's `cleaner-offset-checkpoint`).
@@ -334,7 +339,9 @@ impl Log {
 
     /// The next compaction, where the log is kept by `compact` and enough of it is dirty (Kafka's `LogCleanerManager.cleanableOffsets`): never the
     /// active segment, nothing at or above `cleanable_end`, nothing younger than `min.compaction.lag.ms`. One job at a time.
-    pub fn compact_job(&self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
+    ///
+    /// What has to change in the folder beforehand changes here: by the time the job has read its keys, that may be another log's.
+    pub fn compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
         if !topic.compact || self.is_poisoned() {
             return Ok(None);
@@ -383,6 +390,11 @@ impl Log {
             last_of_producers,
             last: end.get().checked_sub(1),
         };
+        // A transaction that is open in one of these snapshots may lose its marker now: whoever went back to it would wait for that for ever.
+        sources.iter().try_for_each(|source| Step::Go(Kind::Snapshot.path(&self.folder, source.base)).take())?;
+        if self.gapless_from.is_some_and(|from| from < end) {
+            self.move_gapless_note(Some(end))?;
+        }
         Ok(Some(CompactJob {
             folder: Arc::clone(&self.folder),
             sources,
@@ -390,15 +402,15 @@ impl Log {
             end,
             rules,
             aborted,
-            segment_bytes_max: topic.segment_bytes.into(),
-            index_interval_bytes: topic.index_interval_bytes,
+            config: Arc::clone(&self.config),
             cuts_count: self.cuts_count,
             keys_max: usize::MAX,
         }))
     }
 
     /// Puts a new segment in place. Only names change here: what was there before is in `made` then, to be dropped without the lock, for to give
-    /// back the room of large files takes long. Returns whether the job may go on: not where its segments changed since, by retention or truncation.
+    /// back the room of large files takes long. Returns whether the job may go on: not where its segments changed since, by retention or truncation,
+    /// nor where the settings did: they may ask to keep what it takes.
     /// What lies behind them is left for the next run, too, for a tombstone must not go before the records that it deletes.
     pub fn compacted(&mut self, made: &mut Compacted) -> Result<bool, LogError> {
         let is_same = |source: &Source| {
@@ -406,7 +418,7 @@ impl Log {
             let held = self.segments.get(i).filter(|segment| segment.base == source.base && i + 1 < self.segments.len());
             held.is_some_and(|segment| segment.bytes_len == source.bytes_len)
         };
-        if made.cuts_count != self.cuts_count || !made.sources.iter().all(is_same) {
+        if made.cuts_count != self.cuts_count || made.config != self.config || !made.sources.iter().all(is_same) {
             return Ok(false);
         }
         self.exchange(made)?;

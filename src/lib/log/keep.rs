@@ -281,6 +281,9 @@ impl Log {
         }
         self.remove_from(self.segment_of(to) + 1)?;
         let kept_to = self.truncate_active(to).map_err(failed)?;
+        if self.gapless_from.is_some_and(|from| self.end < from) {
+            self.move_gapless_note(Some(self.end))?;
+        }
         self.keep_epochs(|epochs, _, end| {
             epochs.truncate(end);
             // An earlier try may have come no further than to forget them here.
@@ -360,6 +363,7 @@ impl Log {
             true
         })?;
         self.forget_producers()?;
+        self.move_gapless_note(None)?;
         self.cut = Cut::Done;
         Ok(moved_back)
     }

@@ -121,8 +121,8 @@ pub struct Log {
     snapshot_at: Option<Offset>,
     /// Everything below was compacted.
     cleaned_to: Offset,
-    /// Whether the folder has a file of [`Kind::Gapless`](segment::Kind::Gapless).
-    has_gapless_note: bool,
+    /// What the folder's file of [`Kind::Gapless`](segment::Kind::Gapless) says, if it has one.
+    gapless_from: Option<Offset>,
     /// How often the log was cut: a job from before a cut speaks of what is not there any more.
     cuts_count: u64,
     cut: Cut,

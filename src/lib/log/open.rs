@@ -192,7 +192,7 @@ impl Log {
             verifications: Verifications::default(),
             snapshot_at: None,
             cleaned_to: Offset::ZERO,
-            has_gapless_note: listing.gapless_from.is_some(),
+            gapless_from: listing.gapless_from,
             cuts_count: 0,
             cut: Cut::Done,
             poison: None,
@@ -294,7 +294,7 @@ impl Log {
                 } else if lacks_records {
                     // It may get replicas later.
                     allow_gaps(&self.folder)?;
-                    self.has_gapless_note = false;
+                    self.gapless_from = None;
                 }
                 self.open_finish(i, from, torn_at).map_err(io_at(&*self.folder))?;
                 if synced {

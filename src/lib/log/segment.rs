@@ -26,8 +26,8 @@ pub(super) enum Kind {
     Snapshot,
     /// Empty, and klog's own: a start has begun to make indexes anew from this segment on, and those that are there may be a part of that work.
     Reindexing,
-    /// Empty, and klog's own: each segment from this offset on was ended where the next begins. A log's first roll makes it, and compaction
-    /// moves it on. Without one nothing is known of gaps.
+    /// Empty, and klog's own: each segment from this offset on was ended where the next begins. A log's first roll makes it, compaction
+    /// moves it on, and a cut back. Without one nothing is known of gaps.
     Gapless,
 }
 

@@ -85,9 +85,9 @@ impl Partition {
     /// the next one, for want of memory.
     pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
         let job = {
-            let state = self.lock();
+            let state = &mut *self.lock();
             let high_watermark = state.replica.high_watermark();
-            let Some(log) = &state.log else { return Ok(false) };
+            let Some(log) = &mut state.log else { return Ok(false) };
             let job = log.compact_job(now, log.cleanable_end(high_watermark))?;
             if state.replica.are_all_in_sync() { job } else { job.map(CompactJob::keeping_ends) }
         };

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::super::compact::Step;
-use super::super::segment::Segment;
+use super::super::open::files_of;
+use super::super::segment::{Kind, Segment};
 use super::*;
 use crate::wire::records::TimestampType;
 
@@ -64,11 +65,7 @@ fn compaction_needs_room_for_one_segment() {
 #[test]
 fn an_exchange_leaves_the_old_files_for_later() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut log = small(folder.path(), "compact");
-    for _ in 0..3 {
-        put(&mut log, 0, b"value", NOW.0);
-        log.roll(NOW).expect("rolls");
-    }
+    let mut log = overwritten(folder.path());
     let old: Vec<_> = log.segments[..3].iter().map(|old| Arc::downgrade(old.file(log.folder()).expect("opens"))).collect();
     compact(&mut log, |_| assert!(old.iter().all(|old| old.upgrade().is_some())));
     assert!(old.iter().all(|old| old.upgrade().is_none()));
@@ -169,7 +166,8 @@ pub(super) fn three_to_be_merged(folder: &Path) -> Log {
 }
 
 /// Ends a log after so many steps of an exchange, and gives how many there are.
-pub(super) fn crash_amid_exchange(log: Log, taken: usize) -> usize {
+pub(super) fn crash_amid_exchange(mut log: Log, taken: usize) -> usize {
+    let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
     let (mut steps_count, work, aside) = (0, log.folder().join(COMPACTING), log.folder().with_extension("aside"));
     let crash = |made: &mut Compacted| {
         let steps = made.steps(log.folder());
@@ -179,7 +177,7 @@ pub(super) fn crash_amid_exchange(log: Log, taken: usize) -> usize {
         std::fs::rename(&work, &aside).and_then(|()| std::fs::create_dir(&work)).expect("moves");
         Ok(false)
     };
-    log.compact_job(NOW, log.end()).expect("a job").expect("is due").run(crash).expect("runs");
+    job.run(crash).expect("runs");
     std::fs::rename(aside, work).expect("moves back");
     steps_count
 }
@@ -216,7 +214,7 @@ fn a_crash_amid_an_exchange_loses_nothing() {
 #[test]
 fn old_segments_go_also_where_the_start_after_a_crash_is_cut_short() {
     let folder = tempfile::tempdir().expect("a folder");
-    let log = three_to_be_merged(folder.path());
+    let mut log = three_to_be_merged(folder.path());
     let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
     job.run(|made| made.steps(log.folder()).into_iter().take(4).try_for_each(|step| step.take()).map(|()| false)).expect("runs");
     let (synced, in_the_way) = (OpenAs { recovery_point: log.end(), ..DIED }, log.folder().join(format!("{:020}.index", 2)));
@@ -359,4 +357,72 @@ fn a_replica_ends_at_a_gap_that_a_power_cut_left_and_not_at_one_of_compaction() 
             assert_eq!(open(folder.path(), &small_config("delete"), replica).end(), offset(end), "a gap that was kept stays");
         }
     }
+}
+
+/// A log of three closed segments, each with one value of the same key.
+fn overwritten(folder: &Path) -> Log {
+    let mut log = small(folder, "compact");
+    for _ in 0..3 {
+        put(&mut log, 0, b"value", NOW.0);
+        log.roll(NOW).expect("rolls");
+    }
+    log
+}
+
+fn gapless_notes(log: &Log) -> Vec<i64> {
+    files_of(Kind::Gapless, log.folder()).expect("is listed").into_iter().map(Offset::get).collect()
+}
+
+/// Who sets `compact` by mistake takes it back at once.
+#[test]
+fn a_run_takes_nothing_once_compaction_is_switched_off() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = overwritten(folder.path());
+    let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
+    log.set_config(small_config("delete"));
+    job.run(|made| log.compacted(made)).expect("runs");
+    assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).len(), 3);
+}
+
+#[test]
+fn a_run_leaves_the_files_of_the_next_topic_alone() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = overwritten(folder.path());
+    let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
+    let _removal = log.delete().expect("is set aside");
+    let next = overwritten(folder.path());
+    let snapshot = Kind::Snapshot.path(next.folder(), offset(1));
+    std::fs::write(&snapshot, b"").expect("is written");
+    job.run(|_| Ok(false)).expect("runs");
+    assert_eq!((gapless_notes(&next), snapshot.exists()), (vec![0], true));
+}
+
+/// A start after a power cut would take a hole in what is copied anew for a gap of compaction.
+#[test]
+fn what_is_cut_off_is_no_longer_noted_as_compacted() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = overwritten(folder.path());
+    compact(&mut log, |_| ());
+    assert_eq!(gapless_notes(&log), [3]);
+    log.truncate_to(offset(2), NOW).expect("cuts");
+    assert_eq!(gapless_notes(&log), [2]);
+    log.truncate_fully_and_start_at(Offset::ZERO, NOW).expect("cuts");
+    put(&mut log, 0, b"value", NOW.0);
+    log.roll(NOW).expect("rolls");
+    assert_eq!(gapless_notes(&log), [0]);
+}
+
+#[test]
+fn how_far_compaction_reaches_is_known_after_a_crash_and_takes_markers_in() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = overwritten(folder.path());
+    compact(&mut log, |_| ());
+    drop(log);
+    let mut log = open(folder.path(), &small_config("compact"), DIED);
+    assert_eq!(log.compaction_reach(Offset::ZERO), offset(3));
+    put(&mut log, 1, b"value", NOW.0);
+    assert_eq!(log.compaction_reach(log.end()), offset(3));
+    let end = EndTxn { producer_id: 7, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
+    log.append_as_leader(&ValidBatch::marker(&end, NOW), epoch(0), NOW).expect("appends");
+    assert_eq!(log.compaction_reach(log.end()), offset(5));
 }
