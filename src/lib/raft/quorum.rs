@@ -395,6 +395,8 @@ impl<D: Disk> Quorum<D> {
     pub fn compact(&mut self, index: u64, state: Bytes) -> Result<(), RaftError> {
         self.wal.check()?;
         assert!(index <= self.handed_out, "only what was handed out can have been applied");
+        // Also by one that is no newer than the last: whoever misses one after this has to be heard.
+        self.snapshot_wanted = false;
         let kept = self.node.store().kept();
         let newest = kept.snapshot.as_ref().map_or(BEGINNING.index, |snapshot| snapshot.get_metadata().index);
         let Some(term) = kept.term(index).filter(|_| newest < index) else { return Ok(()) };
@@ -408,7 +410,6 @@ impl<D: Disk> Quorum<D> {
         let compacted = self.node.store().compacted(snapshot, limits::RAFT_ENTRIES_KEPT_BYTES_MAX);
         self.wal.replace(&compacted)?;
         self.node.mut_store().replace(compacted);
-        self.snapshot_wanted = false;
         Ok(())
     }
 

@@ -49,6 +49,26 @@ fn a_node_joins_as_learner_and_is_promoted() {
 }
 
 #[test]
+fn a_snapshot_that_comes_too_early_is_asked_for_again() {
+    let (mut world, leader) = led(3);
+    world.compact(leader);
+    let early = world.nodes[&leader].applied;
+    world.add(4);
+    world.quorum(leader).change_members(Change::AddLearner(id(4))).expect("it leads");
+    // A step would make the snapshot as soon as it is asked for.
+    let is_asked = (0..40).any(|_| {
+        world.quorum(leader).tick();
+        world.running().into_iter().for_each(|node| world.drain(node));
+        world.deliver();
+        world.nodes[&leader].snapshot_wanted
+    });
+    assert!(is_asked);
+    world.nodes.get_mut(&leader).expect("a node").snapshot_wanted = false;
+    world.quorum(leader).compact(early, Default::default()).expect("writes");
+    world.steps_until(40, "the learner follows", |world| world.nodes[&4].applied == world.nodes[&leader].applied);
+}
+
+#[test]
 fn a_member_is_removed_and_the_rest_goes_on() {
     let (mut world, leader) = led(3);
     assert_eq!(world.quorum(leader).change_members(Change::Remove(id(leader))), Err(ChangeError::Leader));
