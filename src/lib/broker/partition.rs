@@ -497,7 +497,7 @@ impl Partition {
         if high_watermark < before || before < log.start() {
             return Err(DeleteRecordsError::OutOfRange { before, start: log.start(), high_watermark });
         }
-        log.advance_start(before)?;
+        log.advance_start(before);
         let start = log.start();
         // Replicas that wait for records hear of it now.
         state.wake();
@@ -615,8 +615,9 @@ impl State {
                     }
                 }
                 Effect::RaiseStart(to) => {
-                    // A full disk delays it until the leader's start moves again; the segments below go by this node's own retention.
-                    let _ = self.log.as_mut().map(|log| log.advance_start(to));
+                    if let Some(log) = &mut self.log {
+                        log.advance_start(to);
+                    }
                 }
                 Effect::LowWatermarkMoved => self.fetches.wake(),
             }

@@ -251,14 +251,14 @@ impl Log {
 
     /// Raises the log's start (DeleteRecords): what lies below is not read any more, and goes with its segments in the next housekeeping.
     /// Returns whether it moved. The caller keeps `to` at or below the high watermark.
-    pub fn advance_start(&mut self, to: Offset) -> Result<bool, LogError> {
+    pub fn advance_start(&mut self, to: Offset) -> bool {
         let moved = self.start < to;
         if moved {
             assert!(to <= self.end, "the start never passes the end");
             self.start = to;
             self.forget_epochs();
         }
-        Ok(moved)
+        moved
     }
 
     /// Forgets everything from `to` on: what a new leader does not have. Producers, epochs and indexes follow. Returns whether the recovery

@@ -376,7 +376,7 @@ impl Node {
                     let command = Command::AlterPartitions { from: BrokerLife { broker: me, epoch }, changes: vec![change] };
                     around.sends.push((controller.get(), Message::Ask { call, command }));
                 }
-                Effect::RaiseStart(to) => _ = part.log.advance_start(to).expect("the disk is well"),
+                Effect::RaiseStart(to) => _ = part.log.advance_start(to),
                 Effect::HighWatermarkMoved(_) | Effect::LowWatermarkMoved => (),
             }
         }
@@ -612,7 +612,7 @@ impl Node {
         let Some(run) = &mut self.run else { return };
         if let Some(part) = run.parts.get_mut(&partition).filter(|part| part.replica.is_leader() && to <= part.replica.high_watermark()) {
             let to = if around.bug == Some(Bug::TooMuchDeleted) { part.log.end() } else { to };
-            part.log.advance_start(to).expect("the disk is well");
+            part.log.advance_start(to);
         }
         for part in run.parts.values_mut() {
             let due = part.log.housekeeping(WallMs(1), part.replica.high_watermark(), true).expect("the disk is well");

@@ -278,7 +278,7 @@ fn a_large_active_segment_goes_when_all_of_it_is_trimmed() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut log = open(folder.path(), &config(&[]), CLEAN);
         put(&mut log, 0, &vec![7; bytes_len], NOW.0);
-        log.advance_start(log.end()).expect("moves");
+        log.advance_start(log.end());
         log.housekeeping(NOW, log.end(), false).expect("is kept");
         assert_eq!((log.size_bytes().min(1), log.start(), log.end()), (left, offset(1), offset(1)));
     }

@@ -128,7 +128,7 @@ fn a_cut_before_the_start_takes_the_start_along() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = open(folder.path(), &config(&[]), CLEAN);
     log.append_as_leader(&batch(&[b"0", b"1", b"2", b"3", b"4", b"5"], NOW.0), epoch(0), NOW).expect("appends");
-    log.advance_start(offset(3)).expect("moves");
+    log.advance_start(offset(3));
     log.truncate_to(offset(4), NOW).expect("cuts");
     assert_eq!((log.start(), log.end()), (offset(0), offset(0)), "the batch went whole, and the start with it");
     log.append_as_leader(&batch(&[b"0"], NOW.0), epoch(1), NOW).expect("appends");

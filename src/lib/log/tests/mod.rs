@@ -347,7 +347,7 @@ fn youngest_from(start: i64, batches: &[&[i64]], config: &Arc<LogConfig>) -> Opt
         let batch = ValidBatch::trusted(Bytes::from(builder.finish())).expect("a batch");
         log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
     }
-    log.advance_start(offset(start)).expect("deletes");
+    log.advance_start(offset(start));
     let found = log.offset_of_max_time(log.end(), ReadFrom::Disk).expect("reads");
     found.map(|found| (found.offset.get(), found.timestamp))
 }

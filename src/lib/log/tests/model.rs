@@ -171,7 +171,7 @@ impl Run {
             }
             Step::Start { at } => {
                 let at = share(self, *at);
-                self.log().advance_start(offset(at)).expect("moves");
+                self.log().advance_start(offset(at));
                 self.model.start = at;
             }
             Step::Keep => {

@@ -18,7 +18,7 @@ pub(crate) fn each(mut see: impl FnMut(&str, &Path)) {
     }
     show("a compaction of what was aborted below the start", &mut |folder| {
         let mut log = three_to_be_merged(folder);
-        log.advance_start(offset(4)).expect("trims");
+        log.advance_start(offset(4));
         compact(&mut log, |_| ());
     });
     show("a roll that was cut short", &mut |folder| {

@@ -241,7 +241,7 @@ fn deleted_records_of_an_open_transaction_hold_nobody_back() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = open(folder.path(), &config(&[]), CLEAN);
     append(&mut log, &records(0, 0, &[b"a", b"b", b"c"])).expect("appends");
-    log.advance_start(offset(2)).expect("moves");
+    log.advance_start(offset(2));
     assert_eq!(log.first_unstable(log.end()), Some(offset(2)));
 }
 
@@ -386,7 +386,7 @@ fn producers_outlive_the_segment_before_a_roll_that_was_cut_short() {
     std::fs::write(Kind::Log.path(log.folder(), offset(1)), b"").expect("writes");
     drop(log);
     let mut log = open(folder.path(), &config(&[]), DIED);
-    log.advance_start(offset(1)).expect("trims");
+    log.advance_start(offset(1));
     log.housekeeping(NOW, offset(1), false).expect("works").removal.expect("a segment goes").run().expect("removes");
     drop(log);
     let mut log = open(folder.path(), &config(&[]), DIED);
@@ -412,7 +412,7 @@ fn producers_are_known_after_a_start_though_their_records_were_trimmed() {
         let mut log = open(folder.path(), &config(&[]), CLEAN);
         append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
         append(&mut log, &batch(&[b"b"], NOW.0)).expect("appends");
-        log.advance_start(offset(start)).expect("trims");
+        log.advance_start(offset(start));
         match opened.shutdown {
             Shutdown::Clean => log.close(NOW).expect("closes"),
             Shutdown::ProcessDied | Shutdown::PowerLost => drop(log),
@@ -432,7 +432,7 @@ fn no_snapshot_outlives_the_marker_of_a_transaction_that_is_open_in_it() {
     append(&mut log, &records(0, 0, &[b"a"])).expect("appends");
     log.roll(NOW).expect("rolls");
     append(&mut log, &marker(1, 0, true, true)).expect("ends");
-    log.advance_start(offset(1)).expect("trims");
+    log.advance_start(offset(1));
     log.housekeeping(NOW, log.end(), true).expect("keeps house");
     for round in 0..4 {
         append(&mut log, &batch(&[b"new"], NOW.0)).expect("appends");
@@ -456,7 +456,7 @@ fn what_was_aborted_stands_for_no_batch_when_its_segment_is_gone() {
     std::fs::write(Kind::Log.path(log.folder(), offset(2)), b"").expect("writes");
     drop(log);
     let mut log = open(folder.path(), &config(&[]), DIED);
-    log.advance_start(offset(2)).expect("trims");
+    log.advance_start(offset(2));
     log.housekeeping(NOW, offset(2), false).expect("works").removal.expect("a segment goes").run().expect("removes");
     append(&mut log, &records(0, 1, &[b"second"])).expect("appends");
     assert!(matches!(append(&mut log, &records(0, 0, &[b"first"])), Err(AppendError::SequenceAborted { .. })));
