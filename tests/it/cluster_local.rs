@@ -469,6 +469,33 @@ fn logs_that_are_followed_go_on() {
 }
 
 #[test]
+fn logs_that_are_followed_take_in_new_nodes_and_a_new_cluster() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto").good();
+    let shown = tempfile::NamedTempFile::new().unwrap();
+    let mut logs = place.command(&["cluster", "logs", "-f"]).stdout(shown.reopen().unwrap()).spawn().unwrap();
+    let shows = |text: &str| until(text, LONG, || std::fs::read_to_string(shown.path()).unwrap().contains(text).then_some(()));
+    shows("klog node 1 ready");
+    place.cluster("add").good();
+    shows("2: klog node 2 ready");
+    for words in ["down", "rm -y", "up -d -n 1 --port auto"] {
+        place.cluster(words).good();
+    }
+    shows("1: klog node 1 ready");
+    kill(Pid::from_raw(logs.id().cast_signed()), Signal::SIGINT).unwrap();
+    assert!(logs.wait().unwrap().success());
+}
+
+/// `klog cluster run -- sh -c 'klog cluster logs -f & …' | tee` would never end.
+#[test]
+fn logs_that_are_followed_end_with_a_throw_away_cluster() {
+    let script = "(klog cluster logs -f >$0; echo over >>$0) >/dev/null 2>&1 & until grep -q ready $0; do :; done";
+    let (place, shown) = (Place::new(), tempfile::NamedTempFile::new().unwrap());
+    place.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script, shown.path().to_str().unwrap()]).good();
+    until("they end", LONG, || std::fs::read_to_string(shown.path()).unwrap().ends_with("over\n").then_some(()));
+}
+
+#[test]
 fn every_verb_has_help_and_says_what_is_missing() {
     let place = Place::new();
     let help = place.cluster("--help").good().stdout;

@@ -464,3 +464,26 @@ fn a_node_that_has_just_died_is_neither_planned_for_nor_asked() {
         place.words(words).good();
     }
 }
+
+/// They would wait for minutes, and keep `heal` out meanwhile.
+#[test]
+fn what_needs_a_node_that_is_cut_off_is_refused_at_once() {
+    let place = Place::new();
+    place.cluster("up -d -n 4 --port auto").good();
+    place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
+    place.cluster("isolate 4").good();
+    for words in ["restart --rolling", "decommission 4 -y"] {
+        place.ended(words).bad(1, &["node 4 is needed for that, and is cut off", "klog cluster heal"]);
+    }
+    place.cluster("isolate 1 2 3").good();
+    place.ended("add").bad(1, &["is cut off", "klog cluster heal"]);
+}
+
+#[test]
+fn a_node_stays_isolated_from_new_ones() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto").good();
+    place.cluster("isolate 3").good();
+    place.cluster("add").good();
+    assert_eq!(place.cluster("delay 1 0 --json").good().json()["cuts"].to_string(), "[[1,3],[2,3],[3,4]]");
+}

@@ -61,6 +61,9 @@ impl ClusterState {
         elects_without(id, &quorum, serves)?;
         let topics = cluster.topics.values().filter(|topic| topic.name.as_str() != probe::TOPIC);
         let mut moves = moves(topics, id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
+        if let Some(id) = moves.iter().find_map(|planned| self.cut_off_in(planned, &cluster)) {
+            return Err(ClusterError::CutOff { id });
+        }
         moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
         moves.iter().try_for_each(|planned| self.can_be_had(planned, &cluster))?;
         Ok((moves, cluster))
@@ -98,7 +101,7 @@ impl ClusterState {
 
     /// A partition has moved when all that are to have it are in sync, also those that had it before. They copy it from one that is.
     fn can_be_had(&self, (tp, replicas): &Move, cluster: &crate::client::Cluster) -> Result<(), ClusterError> {
-        let in_sync = cluster.topics.get(&tp.topic).and_then(|topic| topic.partition(tp.partition)).map_or(&[][..], |now| &now.in_sync);
+        let in_sync = in_sync(tp, cluster);
         if let Some(last) = in_sync.first().filter(|_| !in_sync.iter().any(|id| self.runs(*id))) {
             return Err(ClusterError::SourceDown { tp: tp.clone(), id: *last, is: self.node(*last)?.state() });
         }
@@ -107,6 +110,17 @@ impl ClusterState {
             None => Ok(()),
         }
     }
+
+    /// A node that runs, and that this move would wait for until the network is mended: nobody could do that meanwhile.
+    fn cut_off_in(&self, (tp, replicas): &Move, cluster: &crate::client::Cluster) -> Option<BrokerId> {
+        let in_sync = in_sync(tp, cluster);
+        let sources = in_sync.iter().filter(|_| !in_sync.iter().any(|id| self.takes_part(*id)));
+        sources.chain(replicas).copied().find(|id| self.runs(*id) && !self.takes_part(*id))
+    }
+}
+
+fn in_sync<'a>(tp: &TopicPartition, cluster: &'a crate::client::Cluster) -> &'a [BrokerId] {
+    cluster.topics.get(&tp.topic).and_then(|topic| topic.partition(tp.partition)).map_or(&[], |now| &now.in_sync)
 }
 
 impl Cluster {
@@ -115,6 +129,10 @@ impl Cluster {
         if !self.state.has_majority() {
             let down = self.state.nodes.iter().filter(|node| node.voter && node.state() != State::Running);
             return Err(ClusterError::TooFewVoters { down: down.map(NodeState::id).collect() });
+        }
+        let could_lead = |node: &NodeState| node.voter && self.state.takes_part(node.id());
+        if let Some(id) = self.state.apart().first().filter(|_| !self.state.nodes.iter().any(could_lead)) {
+            return Err(ClusterError::CutOff { id: *id });
         }
         let last = self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
         let id = last.checked_add(1).and_then(BrokerId::new).filter(|_| self.state.nodes.len() < NODES_MAX);
@@ -137,8 +155,15 @@ impl Cluster {
         let folder = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();
         let mut node = NodeState::new(id, folder.join(format!("node-{id}")), log_of(&self.home, id));
         (node.voter, node.port, node.port_fixed) = (false, port.unwrap_or(0), port.is_some());
+        // It stands on the side of the majority: those that are cut off from that would find a way out by it.
+        let apart = self.state.apart();
         self.state.nodes.push(node);
+        self.cut(&[id], &apart)?;
+        self.tell_faults_to(&apart.into_iter().filter(|other| self.state.runs(*other)).collect::<Vec<_>>()).await?;
         let started = start::start(&self.home, &mut self.state, &[id], program, &mut undo).await?;
+        if self.is_faulty(id) {
+            start::unless_dead(&started, self.tell_started(&[id])).await?;
+        }
         start::ready(&self.home, &started, &[]).await?;
         undo.disarm();
         self.note_voters().await
@@ -162,6 +187,7 @@ impl Cluster {
         };
         let quorum =
             timeout(TAKEN_BACK_WITHIN, forgetting).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: TAKEN_BACK_WITHIN }))?;
+        self.heal(&[id])?;
         self.state.nodes.retain(|node| node.id() != id);
         self.note(&quorum);
         self.home.write(&self.state)

@@ -248,6 +248,12 @@ pub enum ClusterError {
         /// The voters that do not run.
         down: Vec<BrokerId>,
     },
+    /// A node is needed that a fault of the network keeps away.
+    #[error("node {id} is needed for that, and is cut off from others")]
+    CutOff {
+        /// The node.
+        id: BrokerId,
+    },
     /// The controller knows of replicas on a node that no client is shown.
     #[error("node {id} has replicas of topics that access rules hide from User:ANONYMOUS")]
     HiddenReplicas {

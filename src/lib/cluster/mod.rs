@@ -202,9 +202,8 @@ impl Cluster {
         undo: &mut Undo,
     ) -> Result<Readiness, ClusterError> {
         let started = start::start(&self.home, &mut self.state, ids, program, undo).await?;
-        let cut_off = |id: &BrokerId| self.state.cuts.iter().any(|(one, other)| *one == id.get() || *other == id.get());
         let hidden = |id: &BrokerId| self.state.hidden.contains(&id.get());
-        let takes_records = self.state.has_majority() && !ids.iter().any(|id| cut_off(id) || hidden(id));
+        let takes_records = self.state.has_majority() && !ids.iter().any(|id| self.state.has_cut(*id) || hidden(id));
         // A node has forgotten what was wrong with its network. One that takes that has also come as far as it can without the others.
         let told: Vec<BrokerId> = ids.iter().copied().filter(|id| !takes_records || self.is_faulty(*id)).collect();
         start::unless_dead(&started, self.tell_started(&told)).await?;
@@ -290,9 +289,8 @@ fn state_of(home: &Home) -> Result<Option<ClusterState>, ClusterError> {
 async fn stop(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
     let mut stopping = Vec::new();
     for id in ids {
-        let node = state.node_mut(*id)?;
         // One that ended by itself was to stop, too: from now on it did.
-        node.wanted = Wanted::Stopped;
+        let node = state.want(*id, Wanted::Stopped)?;
         match node.alive().cloned() {
             Some(process) => stopping.push((*id, process)),
             None => node.process = None,

@@ -120,9 +120,9 @@ pub async fn start(
         let log_from = spawn::log_len(&node.log);
         let process = spawn::spawn(&how, state, node, clients, nodes)?;
         undo.started.push(process.clone());
-        let node = state.node_mut(id)?;
         // Both at once: a node that is to run and whose process is still the one before has died, to whoever looks.
-        (node.process, node.wanted) = (Some(process.clone()), Wanted::Running);
+        let node = state.want(id, Wanted::Running)?;
+        node.process = Some(process.clone());
         started.push(Started { id, address: Address::of(node), process, data: node.data.clone(), log: node.log.clone(), log_from });
     }
     started.sort_by_key(|started| started.id);

@@ -73,6 +73,9 @@ pub struct NodeState {
     pub wanted: Wanted,
     /// Its process, if it was started and not seen to end.
     pub process: Option<Process>,
+    /// In a throw-away cluster: the last of its processes that died and was struck off, for the owner, who may not have looked in between.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub died: Option<Process>,
 }
 
 /// What a node was last asked to be.
@@ -151,6 +154,7 @@ impl NodeState {
             settings: BTreeMap::new(),
             wanted: Wanted::Stopped,
             process: None,
+            died: None,
         }
     }
 
@@ -224,6 +228,18 @@ impl ClusterState {
         self.nodes.iter_mut().find(|node| node.id() == id).ok_or(missing)
     }
 
+    /// A node is asked to be that from now on.
+    pub(super) fn want(&mut self, id: BrokerId, wanted: Wanted) -> Result<&mut NodeState, ClusterError> {
+        // Earlier versions do not read a state that has it, so not in one that lasts.
+        let is_watched = self.owner.is_some();
+        let node = self.node_mut(id)?;
+        if is_watched && node.state() == State::Died {
+            node.died = node.process.clone();
+        }
+        node.wanted = wanted;
+        Ok(node)
+    }
+
     fn no_node(&self, id: BrokerId) -> ClusterError {
         ClusterError::NoNode { cluster: self.name.clone(), id, known: self.ids() }
     }
@@ -265,6 +281,18 @@ impl ClusterState {
     /// Whether enough voters run to elect a controller.
     pub fn has_majority(&self) -> bool {
         self.is_majority(|_| true)
+    }
+
+    /// Whether nothing passes between this node and some other.
+    pub(super) fn has_cut(&self, id: BrokerId) -> bool {
+        self.cuts.iter().any(|(one, other)| *one == id.get() || *other == id.get())
+    }
+
+    /// The nodes that cuts keep from a majority; those with the most cuts first, for they are the ones that were meant.
+    pub fn apart(&self) -> Vec<BrokerId> {
+        let mut apart: Vec<BrokerId> = self.ids().into_iter().filter(|id| self.has_cut(*id) && !self.reaches_majority(*id)).collect();
+        apart.sort_by_key(|id| self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count());
+        apart
     }
 
     /// Whether enough of those that run are not cut off from this node.

@@ -11,7 +11,7 @@ use super::{ClusterError, Plan, PortChoice, numbered, spawn, start};
 
 /// Longer than anybody runs a command.
 const FAR: Duration = Duration::from_secs(365 * 86_400);
-/// How often a node tries to take the folder away while others still write there.
+/// How often it is tried to take the folder away while others still write there.
 const TRIES_MAX: u32 = 100;
 /// Between two tries.
 const REST: Duration = Duration::from_millis(10);
@@ -63,8 +63,7 @@ impl Drop for ThrowAway {
         let marked = spawn::running_nodes_of(self.home.folder()).into_iter().filter_map(|(pid, _)| Process::of(pid));
         let processes: Vec<Process> = noted.into_iter().filter_map(|node| node.process).chain(marked).collect();
         start::kill(&processes);
-        // A folder that cannot be removed has no one left to be told; the system's own sweep of temporary files takes it.
-        crate::os::remove_tree(self.home.folder()).unwrap_or_default();
+        remove(self.home.folder());
     }
 }
 
@@ -88,11 +87,16 @@ fn end_without_owner(home: &Path) -> ! {
     let others = spawn::running_nodes_of(home).into_iter().filter_map(|(pid, _)| Process::of(pid));
     let paused: Vec<Process> = others.filter(|other| other.life() == Life::Paused).collect();
     start::kill(&paused);
+    remove(home);
+    std::process::exit(0)
+}
+
+/// Of a folder that cannot be removed no one is left to be told; the system's own sweep of temporary files takes it.
+fn remove(home: &Path) {
     for _ in 0..TRIES_MAX {
         if crate::os::remove_tree(home).is_ok() && !home.exists() {
             break;
         }
         std::thread::park_timeout(REST);
     }
-    std::process::exit(0)
 }

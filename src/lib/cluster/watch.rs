@@ -18,6 +18,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub struct Watch {
     home: Home,
     seen: BTreeMap<BrokerId, (State, Option<Process>)>,
+    /// The last process of each node whose death was told, or is from before.
+    told: BTreeMap<BrokerId, Process>,
     next: Interval,
 }
 
@@ -43,7 +45,8 @@ impl Watch {
         let seen = state.nodes.iter().map(|node| (node.id(), (seen_as(node), node.process.clone()))).collect();
         let mut next = interval(LOOK_EVERY);
         next.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Watch { home: home.clone(), seen, next }
+        let told = state.nodes.iter().filter_map(|node| Some((node.id(), node.died.clone()?))).collect();
+        Watch { home: home.clone(), seen, told, next }
     }
 
     /// Waits for changes.
@@ -66,7 +69,19 @@ impl Watch {
             let Ok(Some(now)) = self.home.read() else { return Vec::new() };
             state = now;
         }
-        state.nodes.iter().filter_map(|node| self.look_at(node)).collect()
+        state.nodes.iter().flat_map(|node| [self.look_for_death(node), self.look_at(node)]).flatten().collect()
+    }
+
+    /// A node may have died, and been started or stopped, between two looks.
+    fn look_for_death(&mut self, node: &NodeState) -> Option<Change> {
+        let is_there = node.state() == State::Died;
+        let process = if is_there { &node.process } else { &node.died }.clone()?;
+        if self.told.insert(node.id(), process.clone()).is_some_and(|told| told == process) {
+            return None;
+        }
+        // The log may end with the words of the next one.
+        let last_words = if is_there { spawn::last_words(&node.log, 0) } else { String::new() };
+        Some(Change::Died(Died { id: node.id(), how: process.reap(), last_words }))
     }
 
     fn look_at(&mut self, node: &NodeState) -> Option<Change> {
@@ -75,10 +90,14 @@ impl Watch {
         if before.as_ref() == Some(&now) {
             return None;
         }
-        // Ours is the parent of the nodes that we started: their ends have to be taken from the kernel.
-        let how = (!now.0.lives()).then(|| node.process.as_ref().or(before.as_ref()?.1.as_ref())?.reap()).flatten();
+        // Ours is the parent of the nodes that we started: their ends have to be taken from the kernel. How one died is asked with that.
+        if let (State::Stopped | State::Killed, Some(process)) =
+            (now.0, now.1.as_ref().or(before.as_ref().and_then(|before| before.1.as_ref())))
+        {
+            process.reap();
+        }
         match (now.0, before) {
-            (State::Died, _) => Some(Change::Died(Died { id, how, last_words: spawn::last_words(&node.log, 0) })),
+            (State::Died, _) => None,
             (State::Running, before) if before.as_ref().is_none_or(|before| before.1 != now.1) => Some(Change::Started(id)),
             // A stopped node's process is struck off a moment after it ended.
             (state, Some(before)) if state == before.0 => None,
@@ -107,6 +126,24 @@ mod tests {
         let mut watch = Watch::new(&home, &state);
         let changes = watch.changes().await;
         assert!(matches!(&changes[..], [Change::Died(died)] if died.id == id), "{changes:?}");
+    }
+
+    #[tokio::test]
+    async fn a_death_is_told_though_the_node_was_stopped_before_the_next_look() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = Home::at(folder.path());
+        let id = BrokerId::new(1).unwrap();
+        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), folder.path().join("log"))]);
+        let mut child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
+        (state.nodes[0].process, state.nodes[0].wanted) = (Process::of(child.id().cast_signed()), Wanted::Running);
+        state.owner = Process::of(std::process::id().cast_signed());
+        let mut watch = Watch::new(&home, &state);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        super::super::stop(&home, &mut state, &[id]).await.unwrap();
+        let changes = watch.look();
+        assert!(matches!(&changes[..], [Change::Died(_), Change::Is(_, State::Stopped)]), "{changes:?}");
+        assert_eq!((watch.look(), Watch::new(&home, &state).look()), (vec![], vec![]));
     }
 
     #[tokio::test]

@@ -84,7 +84,7 @@ const RUN: Verb = Verb {
            The command finds the brokers in KLOG_BROKERS and BOOTSTRAP_SERVERS, and klog itself first in its PATH; \
            klog cluster kill and the like act on this cluster, by KLOG_CLUSTER. \
            Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing of the cluster stays behind, \
-           however it ends. ^C is the command's to deal with; where a signal has ended it, what it has started is ended too, \
+           unless klog itself is killed while no node runs. ^C is the command's to deal with; where a signal has ended it, what it has started is ended too, \
            except daemons (setsid) and what ignores SIGHUP.",
     examples: &[
         ("klog cluster run -- ./my-tests.sh", "tests with brokers of their own"),
@@ -208,7 +208,7 @@ const DELAY: Verb = Verb {
 const HEAL: Verb = Verb {
     name: "heal",
     about: "Take away what isolate, partition and delay did",
-    more: "For all nodes where none is named. A cluster of which no node runs has nothing of it left either when it comes up.",
+    more: "For all nodes where none is named. klog cluster up does so too where no node runs; start and restart do not.",
     examples: &[("klog cluster heal", "the network is whole again")],
     flags: &[NODES, NAME],
     verbs: &[],
@@ -240,7 +240,7 @@ const DECOMMISSION: Verb = Verb {
 const LOGS: Verb = Verb {
     name: "logs",
     about: "Show what nodes said",
-    more: "",
+    more: "--follow takes in nodes that are added, where none is named. It ends with a cluster of klog cluster run.",
     examples: &[("klog cluster logs 2 -f", "what node 2 says, as it says it")],
     flags: &[
         plains("node", "N", "Nodes by their numbers [default: all]"),

@@ -98,6 +98,7 @@ pub fn failure(error: ClusterError) -> Failure {
         }
         ClusterError::NoController { .. } => failed("no_controller").hint(way_to_controller()),
         ClusterError::NoMajority { down, .. } => failed("no_majority").hint(format!("{}, or klog cluster heal", ways_back(&down))),
+        ClusterError::CutOff { .. } => failed("cut_off").hint("klog cluster heal mends that"),
         ClusterError::TooFewVoters { down } => failed("no_majority").hint(ways_back(&down)),
         ClusterError::NotLetGo { id, .. } => {
             failed("not_let_go").hint(format!("klog cluster quorum shows who votes; klog cluster decommission {id} tries again"))

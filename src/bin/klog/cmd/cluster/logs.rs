@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::cluster::Cluster;
+use klog::cluster::{Cluster, ClusterState, Home, NodeState};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -22,7 +23,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// One node's log, read as far as there are whole lines.
 struct Log {
     id: BrokerId,
-    prefix: String,
+    /// Lines begin with its number.
+    is_named: bool,
     /// Lines are written as objects.
     json: bool,
     path: PathBuf,
@@ -36,38 +38,53 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let home = home(matches)?;
     let tail: Option<usize> = number(matches, "tail")?;
     let state = Cluster::peek(&home).map_err(failure)?;
-    let mut ids: Vec<BrokerId> = node_ids(matches)?;
-    if ids.is_empty() {
-        ids = state.ids();
-    }
-    let several = 1 < ids.len();
+    let ids: Vec<BrokerId> = node_ids(matches)?;
     let mut logs = Vec::new();
-    for id in ids {
-        let node = state.node(id).map_err(failure)?;
-        let prefix = if several { format!("{id}: ") } else { String::new() };
-        logs.push(Log { id, prefix, json: talk.json, path: node.log.clone(), input: None, begun: Vec::new() });
-    }
+    let named: Result<Vec<&NodeState>, _> = ids.iter().map(|id| state.node(*id)).collect();
+    add(&mut logs, if ids.is_empty() { state.nodes.iter().collect() } else { named.map_err(failure)? }, talk);
     for log in &mut logs {
         let lines = log.lines()?;
         let from = tail.map_or(0, |tail| lines.len().saturating_sub(tail));
         log.write(lines.get(from..).unwrap_or_default())?;
     }
     match matches.get_flag("follow") {
-        true => runtime()?.block_on(follow(&mut logs, talk)),
+        true => runtime()?.block_on(follow(&home, &state, ids.is_empty(), logs, talk)),
         // A last line without an end is data too.
         false => logs.iter_mut().try_for_each(Log::write_begun),
     }
 }
 
-async fn follow(logs: &mut [Log], talk: Talk) -> anyhow::Result<()> {
+/// Takes in the logs of those nodes that are not among them.
+fn add(logs: &mut Vec<Log>, mut nodes: Vec<&NodeState>, talk: Talk) {
+    nodes.retain(|node| !logs.iter().any(|log| log.id == node.id()));
+    let new =
+        |node: &NodeState| Log { id: node.id(), is_named: false, json: talk.json, path: node.log.clone(), input: None, begun: Vec::new() };
+    logs.extend(nodes.into_iter().map(new));
+    let several = 1 < logs.len();
+    logs.iter_mut().for_each(|log| log.is_named = several);
+}
+
+async fn follow(home: &Home, state: &ClusterState, is_of_all: bool, mut logs: Vec<Log>, talk: Talk) -> anyhow::Result<()> {
     let mut stop = Stop::install(talk)?;
     loop {
-        for log in &mut *logs {
+        // Before the last look: nothing that was said is left out.
+        let is_over = state.owner.is_some() && !home.exists();
+        if let Ok(Some(now)) = home.read()
+            && is_of_all
+        {
+            add(&mut logs, now.nodes.iter().collect(), talk);
+        }
+        for log in &mut logs {
+            let is_replaced = log.is_replaced();
             let lines = log.lines()?;
             log.write(&lines)?;
+            if is_replaced {
+                log.write_begun()?;
+                log.input = None;
+            }
         }
         // A node may say nothing more, and `| grep -m1` has what it wanted.
-        if is_abandoned(&io::stdout()) {
+        if is_over || is_abandoned(&io::stdout()) {
             return Ok(());
         }
         tokio::select! {
@@ -78,6 +95,12 @@ async fn follow(logs: &mut [Log], talk: Talk) -> anyhow::Result<()> {
 }
 
 impl Log {
+    /// Whether another file has its name by now, as after `rm` and `up`.
+    fn is_replaced(&self) -> bool {
+        let read = self.input.as_ref().and_then(|input| input.get_ref().metadata().ok());
+        read.zip(self.path.metadata().ok()).is_some_and(|(read, there)| read.ino() != there.ino())
+    }
+
     /// The whole lines that came since the last time. A log that is not there yet has none.
     fn lines(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
         let input = match &mut self.input {
@@ -106,7 +129,9 @@ impl Log {
                 writeln!(stdout, "{}", json!({ "node": self.id.get(), "line": text }))?;
                 continue;
             }
-            stdout.write_all(self.prefix.as_bytes())?;
+            if self.is_named {
+                write!(stdout, "{}: ", self.id)?;
+            }
             stdout.write_all(line)?;
         }
         stdout.flush()

@@ -254,6 +254,10 @@ fn in_turn(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<BrokerId>>,
     if let Some(away) = state.nodes.iter().find(|node| !ids.contains(&node.id()) && node.state() != State::Running) {
         return Err(failure(ClusterError::WrongState { id: away.id(), is: away.state() }));
     }
+    // It would never be the second one's turn.
+    if let Some(id) = state.apart().first().filter(|_| 1 < ids.len()) {
+        return Err(failure(ClusterError::CutOff { id: *id }));
+    }
     let runs = |id: &BrokerId| state.node(*id).is_ok_and(|node| node.state() == State::Running);
     let (running, idle): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().copied().partition(runs);
     let idle = Some(idle).filter(|idle| !idle.is_empty());
