@@ -84,6 +84,9 @@ impl<S: Sort> Coordinator<S> {
         if core.is_none() {
             S::of(node).forget(self);
         }
+        if self.log.has_failed_for_now.load(Ordering::SeqCst) {
+            S::of(node).load_later(node);
+        }
         let state = core.map(|core| Mutex::new(State { core, waiting: BTreeMap::new(), last_ticket: 0 }));
         assert!(self.state.set(state).is_ok(), "a coordinator loads once");
         // Not before: who is woken for a deadline has to find it.

@@ -24,6 +24,9 @@ use super::partition::Partition;
 pub use coordinator::{Coordinator, State};
 pub use own_log::{NotStored, OwnLog, Stored, batch_of, each_record};
 
+/// So long after a log could not be read it is tried again, in milliseconds.
+const LOAD_AGAIN_MS: u64 = 3_000;
+
 /// One sort of coordinators.
 pub trait Sort: Sized + Send + Sync + 'static {
     /// The topic that holds what they know.
@@ -65,11 +68,13 @@ pub struct Coordinators<S: Sort> {
     /// The tick at which [`Coordinators::rest`] ends; whoever sets an earlier deadline wakes it.
     armed: AtomicU64,
     wake: Notify,
+    /// The tick at which logs that could not be read are tried again; never where there is none.
+    load_again: AtomicU64,
 }
 
 impl<S: Sort> Default for Coordinators<S> {
     fn default() -> Self {
-        Coordinators { open: Mutex::default(), armed: AtomicU64::new(u64::MAX), wake: Notify::new() }
+        Coordinators { open: Mutex::default(), armed: AtomicU64::new(u64::MAX), wake: Notify::new(), load_again: AtomicU64::new(u64::MAX) }
     }
 }
 
@@ -128,9 +133,16 @@ impl<S: Sort> Coordinators<S> {
         self.all().iter().filter(|known| !known.log.is_present()).for_each(|known| known.send_away());
     }
 
-    /// A coordinator that could not load, or has ended, is made anew by the next request.
+    /// A coordinator that could not load, or has ended, is made anew by the next request, or by [`Coordinators::rest`].
     fn forget(&self, failed: &Arc<Coordinator<S>>) {
         self.open().retain(|_, known| !Arc::ptr_eq(known, failed));
+    }
+
+    /// A log could not be read. No request may come for it: the producer of a transaction that has to time out is gone.
+    fn load_later(&self, node: &Node) {
+        let at = node.clock.tick().plus_ms(LOAD_AGAIN_MS);
+        self.load_again.fetch_min(at.as_ms(), Ordering::SeqCst);
+        self.show(Some(at));
     }
 
     /// A core's earliest deadline: [`Coordinators::rest`] is woken if it would end too late. That stores "never" before it looks at the cores: a
@@ -145,7 +157,8 @@ impl<S: Sort> Coordinators<S> {
     /// load. May end early.
     pub async fn rest(&self, node: &Arc<Node>, latest: Tick) {
         self.armed.store(u64::MAX, Ordering::SeqCst);
-        let next = self.all().iter().filter_map(|coordinator| coordinator.next_deadline()).fold(latest, Tick::min);
+        let load_again = Tick::from_ms(self.load_again.load(Ordering::SeqCst));
+        let next = self.all().iter().filter_map(|coordinator| coordinator.next_deadline()).fold(latest.min(load_again), Tick::min);
         self.armed.store(next.as_ms(), Ordering::SeqCst);
         let sleep = Duration::from_millis(next.ms_since(node.clock.tick()));
         let moved = node.partitions.moved(S::TOPIC).expect("it is a topic that has coordinators");
@@ -155,6 +168,10 @@ impl<S: Sort> Coordinators<S> {
                 self.retire();
                 self.here(node);
             }
+        }
+        if load_again <= node.clock.tick() {
+            self.load_again.store(u64::MAX, Ordering::SeqCst);
+            self.here(node);
         }
     }
 }
@@ -195,6 +212,8 @@ fn java_hash(text: &str) -> i32 {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use super::*;
     use crate::broker::Server;
     use crate::broker::groups::OFFSETS_TOPIC;
@@ -225,6 +244,50 @@ mod tests {
         node.follow(&image).expect("follows");
         coordinators.retire();
         assert_eq!((read(gone).await, read(stays).await), (Ok(None), Ok(Some(()))));
+        server.stop().await.expect("stops");
+    }
+
+    /// Its log cannot be read the first time.
+    struct Shaky;
+
+    static SHAKY: LazyLock<Coordinators<Shaky>> = LazyLock::new(Coordinators::default);
+    static LOADS_COUNT: AtomicU64 = AtomicU64::new(0);
+
+    impl Sort for Shaky {
+        const TOPIC: &'static str = OFFSETS_TOPIC;
+        type Core = ();
+        type Reply = ();
+        type Rest = ();
+
+        fn of(_: &Node) -> &Coordinators<Shaky> {
+            &SHAKY
+        }
+
+        fn load(log: &OwnLog, _: &Node) -> Option<((), ())> {
+            let is_first = LOADS_COUNT.fetch_add(1, Ordering::SeqCst) == 0;
+            log.has_failed_for_now.store(is_first, Ordering::SeqCst);
+            (!is_first).then_some(((), ()))
+        }
+
+        fn go_on(_: &Arc<Coordinator<Shaky>>, _: &Arc<Node>, (): ()) {}
+
+        fn next_deadline((): &()) -> Option<Tick> {
+            None
+        }
+    }
+
+    #[tokio::test]
+    async fn a_log_that_could_not_be_read_is_tried_again_unasked() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let server = Server::alone(folder.path()).await;
+        let node = server.node();
+        let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
+        let partitions_count = SHAKY.here(node).len() as u64;
+        let until = node.clock.tick().plus_ms(10 * LOAD_AGAIN_MS);
+        while LOADS_COUNT.load(Ordering::SeqCst) <= partitions_count {
+            assert!(node.clock.tick() < until, "one is not loaded");
+            SHAKY.rest(node, node.clock.tick().plus_ms(100)).await;
+        }
         server.stop().await.expect("stops");
     }
 

@@ -1,6 +1,7 @@
 //! A partition of a topic that the broker keeps for itself, as its coordinator reads and writes it over one leadership.
 //! Owns how records become committed; must never know what they mean.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ const READ_BYTES: usize = 1 << 20;
 pub struct OwnLog {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
+    /// Whether a read has failed for a reason that may pass, unlike damage.
+    pub(super) has_failed_for_now: AtomicBool,
 }
 
 /// What became of an append by the time it returns.
@@ -49,7 +52,7 @@ pub enum NotStored {
 impl OwnLog {
     /// The log of a leadership.
     pub fn new(partition: Arc<Partition>, leader_epoch: LeaderEpoch) -> OwnLog {
-        OwnLog { partition, leader_epoch }
+        OwnLog { partition, leader_epoch, has_failed_for_now: AtomicBool::new(false) }
     }
 
     /// The epoch of the leadership.
@@ -120,6 +123,11 @@ impl OwnLog {
                 Ok(None) => return Some(()),
                 Err(PartitionReadError::Read(error @ ReadError::Damaged { .. })) => {
                     tell(error.to_string());
+                    return None;
+                }
+                Err(PartitionReadError::Read(ReadError::Io(error))) => {
+                    node.partitions.note_unreadable(&self.partition, &error);
+                    self.has_failed_for_now.store(true, Ordering::SeqCst);
                     return None;
                 }
                 Err(_) => return None,
