@@ -106,7 +106,7 @@ fn look(node: &Node, look_every: Duration, dead: &BTreeSet<BrokerId>) -> Instant
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Told {
     All,
-    /// Some partitions got none.
+    /// Some partitions got none, or a refusal: they propose again soon.
     Some,
 }
 
@@ -136,7 +136,7 @@ async fn propose(node: Arc<Node>, made: Vec<IsrProposal>) -> Told {
             Some(outcome) => answer_of(outcome, leader_epoch),
             None => IsrAnswer::Unanswered,
         };
-        if answer == IsrAnswer::Unanswered {
+        if matches!(answer, IsrAnswer::Unanswered | IsrAnswer::Refused) {
             told = Told::Some;
         }
         partition.isr_answered(tick, leader_epoch, partition_epoch, answer);
