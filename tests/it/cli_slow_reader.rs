@@ -3,9 +3,15 @@
 use std::io::{BufRead, BufReader, Read};
 use std::os::fd::OwnedFd;
 use std::process::ChildStdout;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use klog::wire::api::ApiKey;
+use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klog::wire::error::ErrorCode;
 use nix::sys::signal::Signal;
 
+use crate::between::Watched;
 use crate::cli_consume::Following;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, until};
@@ -178,4 +184,23 @@ fn an_end_of_one_topic_is_not_used_in_the_next_of_its_name() {
     reader.expect("901\n");
     let (code, rest, _) = reader.ended();
     assert_eq!((code, rest.as_str()), (Some(1), ""));
+}
+
+/// The next coordinator would put it out for its silence.
+#[test]
+fn a_member_that_waits_for_its_reader_follows_its_coordinator() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], lines(1..=200_000).as_bytes());
+    let (is_on, told_count) = (Arc::new(AtomicBool::new(false)), AtomicUsize::new(0));
+    let is_rebalancing = Arc::clone(&is_on);
+    watched.answers_some(move |_: HeartbeatRequest| {
+        let codes = [ErrorCode::RebalanceInProgress, ErrorCode::NotCoordinator];
+        let code = is_rebalancing.load(Ordering::SeqCst).then(|| codes[told_count.fetch_add(1, Ordering::SeqCst).min(1)])?;
+        Some(HeartbeatResponse { error_code: code.code(), ..HeartbeatResponse::default() })
+    });
+    let mut member = member(&watched.node, &["-X", "enable.auto.commit=false"]);
+    member.expect("1\n");
+    watched.before(ApiKey::FindCoordinator, |_, _| ());
+    is_on.store(true, Ordering::SeqCst);
+    until("it asks who coordinates", LONG, || watched.is_over().then_some(()));
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::group::{Wanted, back_off};
+use super::group::{Wanted, back_off, doubt_coordinator};
 use super::pace::Pace;
 use super::reading::Board;
 use super::{Event, Position};
@@ -252,8 +252,11 @@ impl Member {
             tokio::select! {
                 () = &mut dealt => return Ok(()),
                 () = tokio::time::sleep(self.interval) => match self.heartbeat(Say::Alive).await {
-                    // The next one says all that this one did not.
-                    Ok(()) | Err(Step::Retry(_)) => (),
+                    Ok(()) => (),
+                    Err(Step::Retry(error)) => {
+                        self.unheard = true;
+                        doubt_coordinator(&self.client, &self.group, error.code().is_none()).await;
+                    }
                     Err(step) => return Err(step),
                 },
             }

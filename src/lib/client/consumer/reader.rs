@@ -427,13 +427,16 @@ impl Reader {
         let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, wanted)| (wanted.ask.topic_id, tp.topic.clone())).collect();
         let endpoints: Vec<(i32, String)> =
             response.node_endpoints.iter().map(|node| (node.node_id, address(&node.host, node.port))).collect();
+        let mut named = BTreeSet::new();
         for topic in response.responses {
             let name = if topic.topic.is_empty() { names.get(&topic.topic_id).cloned() } else { TopicName::new(&topic.topic).ok() };
             let Some(name) = name else { continue };
             for partition in topic.partitions {
                 let Some(index) = crate::types::PartitionIndex::new(partition.partition_index) else { continue };
                 let tp = TopicPartition { topic: name.clone(), partition: index };
-                if let Some(&(_, asked)) = wanted.binary_search_by(|(other, _)| other.cmp(&tp)).ok().and_then(|at| wanted.get(at)) {
+                let at = wanted.binary_search_by(|(other, _)| other.cmp(&tp)).ok();
+                if let Some(&(_, asked)) = at.and_then(|at| wanted.get(at)) {
+                    named.extend(at);
                     if let Some(records) = partition.records.bytes().filter(|records| !records.is_empty()) {
                         batch_bytes = batch_bytes.max(BatchView::first(records).map_or(0, |batch| batch.bytes().len()));
                         self.links.entry(broker).or_default().session.served(&tp);
@@ -444,6 +447,10 @@ impl Reader {
         }
         // A session's answer leaves out those that have nothing new.
         let mut state = self.board.state();
+        // An error is always named, so these are as readable as they were, whatever the metadata said in between.
+        for (_, (tp, asked)) in wanted.iter().enumerate().filter(|(at, _)| response.session_id != 0 && !named.contains(at)) {
+            state.heard(tp, asked.token, Ok(()));
+        }
         for (tp, _) in wanted.iter().filter(|(_, asked)| asked.was_unheard) {
             state.partitions.entry(tp.clone()).and_modify(|reading| reading.is_unheard = reading.paused);
             state.has_heard = state.share_bytes.is_some();

@@ -39,6 +39,15 @@ fn a_fetch_that_is_refused_as_a_whole_waits_before_it_goes_again() {
     }
 }
 
+/// A leader that stood still is back, and its session with it: of an idle partition it has nothing to say.
+#[test]
+fn what_a_session_leaves_out_is_readable() {
+    let (mut reader, broker, wanted) = asked();
+    reader.board.state().partitions.values_mut().for_each(|reading| reading.failed_now(ClientError::Closed("broker")));
+    reader.on_fetched(broker, wanted, Ok(FetchResponse { session_id: 7, ..FetchResponse::default() }));
+    assert!(reader.board.state().partitions.values().all(|reading| reading.unread.is_none()));
+}
+
 #[test]
 fn who_follows_hears_that_the_login_is_refused() {
     let (mut reader, broker, wanted) = asked();
