@@ -421,6 +421,18 @@ async fn a_controller_on_an_island_is_replaced_and_fenced_by_its_lease_and_comes
     nodes.stop_all().await;
 }
 
+/// A rule that the next controller has made would stay, and whoever wanted it gone be told that there is none.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_controller_on_an_island_does_not_say_that_there_is_nothing_to_change() {
+    let nodes = Nodes::start(3, &[]).await;
+    let alone = nodes.controller().await;
+    nodes.isolate(alone);
+    let answer = nodes.server(alone).node().control(klog::controller::Command::DeleteAcls(Vec::new())).await;
+    assert!(answer.is_err(), "{answer:?}");
+    nodes.heal(alone);
+    nodes.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_stops_gives_its_leaders_away_first() {
     let mut nodes = Nodes::start(3, &[]).await;

@@ -101,6 +101,35 @@ pub enum Command {
     DeleteAcls(Vec<AclFilter>),
 }
 
+impl Command {
+    /// Whether its asker takes "nothing to change" to mean that things are as it wants them.
+    pub fn vouches_for_state(&self) -> bool {
+        match self {
+            Command::AlterConfigs { validate_only, .. }
+            | Command::AlterQuotas { validate_only, .. }
+            | Command::CreatePartitions { validate_only, .. } => !validate_only,
+            // Not those that are made on demand: they are asked for until they are there.
+            Command::CreateTopics { topics, validate_only } => !validate_only && topics.iter().any(|topic| topic.sending.is_some()),
+            Command::Reassign { .. }
+            | Command::ElectLeaders { .. }
+            | Command::DeleteTopics { .. }
+            | Command::AlterCredentials { .. }
+            | Command::CreateAcls(_)
+            | Command::DeleteAcls(_) => true,
+            Command::RegisterBroker(_)
+            | Command::UnfenceBroker(_)
+            | Command::FenceBroker(_)
+            | Command::BeginShutdown(_)
+            | Command::EndShutdown(_)
+            | Command::UnregisterBroker { .. }
+            | Command::AlterPartitions { .. }
+            | Command::BalanceLeaders
+            | Command::AllocateProducerIds
+            | Command::MakeFirstUser(_) => false,
+        }
+    }
+}
+
 /// What a node that comes back has of the logs that it wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Logs {

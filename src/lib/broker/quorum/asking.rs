@@ -38,7 +38,7 @@ const AGAIN: Duration = Duration::from_millis(25);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ControlError {
     /// This node is not the controller, and the controller cannot be reached.
-    #[error("this node is not the controller, or there is none now")]
+    #[error("this node is not the controller, or there is none now; what had reached one before may still be carried out")]
     NotController,
     /// This node was the controller and ceased to be it meanwhile: the command may still be carried out, or not.
     #[error("the controller changed while the request was on its way; it may have been carried out")]

@@ -387,7 +387,9 @@ impl Term<'_> {
         loop {
             let Ok(index) = driver.ask(DriverAsk::NextIndex).await else { return refuse(batch, &|| ControlError::Stopping) };
             let (records, replies) = self.decide(&batch, index);
-            if records.is_empty() {
+            // Another may be the controller by now, and have changed just that. An entry without records shows that this node still is.
+            let has_rivals = 1 < self.node.quorum.roles.members().voters.len();
+            if records.is_empty() && !(has_rivals && batch.iter().any(|waiting| waiting.command.vouches_for_state())) {
                 return self.answer(batch, replies, self.node.metadata.applied());
             }
             let is_cut_short = |reply: &Reply| matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX });
