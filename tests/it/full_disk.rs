@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 use klog::wire::api::k00_produce::{self, ProduceRequest};
 use klog::wire::api::k01_fetch::{self, FetchRequest};
 use klog::wire::api::k19_create_topics::{self, CreateTopicsRequest};
+use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k21_delete_records::{self, DeleteRecordsRequest};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 use crate::cli_records::ok;
 use crate::monitor::{get, http_address};
@@ -281,6 +282,22 @@ fn a_limit_on_the_size_of_files_ends_no_node_and_is_told_once() {
     let told = format!("{TOPIC}-0 cannot be written: File too large");
     until("it says why", LONG / 4, || node.stderr().contains(&told).then_some(()));
     assert_eq!(node.stderr().matches(&told).count(), 1);
+}
+
+/// They may be what fills the disk.
+#[test]
+fn files_that_could_not_be_removed_go_later() {
+    let node = Node::start();
+    ok(&node, &["produce", TOPIC], b"x\n");
+    let mut raw = Raw::connect(node.address()).unwrap();
+    assert_eq!(readable(&mut raw, 0), 1);
+    let (pid, own) = (Pid::from_raw(node.pid().cast_signed()), getrlimit(Resource::Nofile));
+    let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..own }).unwrap();
+    raw.call(4, &DeleteTopicsRequest { topic_names: vec![TOPIC.into()], timeout_ms: 30_000, ..Default::default() });
+    node.has_said("stays on the disk for now");
+    prlimit(pid, Resource::Nofile, before).unwrap();
+    let is_of_topic = |entry: std::io::Result<std::fs::DirEntry>| entry.unwrap().file_name().to_string_lossy().starts_with(TOPIC);
+    until("its folder is gone", LONG / 2, || (!std::fs::read_dir(node.data()).unwrap().any(is_of_topic)).then_some(()));
 }
 
 #[test]

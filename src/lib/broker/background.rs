@@ -16,6 +16,9 @@ const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(1);
 /// Rounds that sync closed segments begin no more often: each asks every partition, and small segments are closed all the time.
 const FLUSH_CLOSED_EVERY: Duration = Duration::from_millis(250);
 
+/// How long files that could not be removed are left alone.
+const REMOVED_AGAIN_AFTER: Duration = Duration::from_secs(3);
+
 /// How often it is looked whether the node holds memory that it does not use.
 const MEMORY_EVERY: Duration = Duration::from_secs(10);
 
@@ -80,10 +83,14 @@ pub async fn removal(node: Arc<Node>) {
         let removals = node.partitions.removals().await;
         // A start that finds a mark and no folder takes that for a loss, where the name is given to this node again by then.
         node.checkpoint_marks().await;
-        // What cannot be removed now is found by the next start. The node is not held meanwhile: whoever stops it need not wait.
-        let failures = move || removals.into_iter().filter_map(|removal| removal.run().err()).collect::<Vec<_>>();
-        for error in tokio::task::spawn_blocking(failures).await.unwrap_or_default() {
-            node.partitions.faults().file_failed(FileWork::Delete, &error);
+        // The node is not held meanwhile: whoever stops it need not wait.
+        let failures = move || removals.into_iter().filter_map(|removal| Some((removal.run().err()?, removal))).collect::<Vec<_>>();
+        let (errors, left): (Vec<_>, Vec<_>) = tokio::task::spawn_blocking(failures).await.unwrap_or_default().into_iter().unzip();
+        errors.iter().for_each(|error| node.partitions.faults().file_failed(FileWork::Delete, error));
+        if !left.is_empty() {
+            // These may be what fills the disk.
+            tokio::time::sleep(REMOVED_AGAIN_AFTER).await;
+            node.partitions.remove_later(left);
         }
     }
 }

@@ -242,7 +242,8 @@ impl Partitions {
         }
     }
 
-    fn remove_later(&self, removals: impl IntoIterator<Item = Removal>) {
+    /// Leaves files to whoever waits in [`Partitions::removals`].
+    pub fn remove_later(&self, removals: impl IntoIterator<Item = Removal>) {
         self.removals.lock().unwrap_or_else(PoisonError::into_inner).extend(removals);
         self.removable.notify_one();
     }
@@ -512,7 +513,7 @@ impl Partitions {
         let tp = TopicPartition { topic: topic.name.clone(), partition: index };
         self.folder.check_in_place()?;
         let folder = self.folder.partition(&tp);
-        if self.folder.topic_id(&tp).is_some_and(|id| id != topic.id) {
+        if self.folder.topic_id(&tp)?.is_some_and(|id| id != topic.id) {
             self.set_aside(&folder)?;
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);

@@ -435,15 +435,18 @@ impl Log {
         let Some(mut new) = made.segments.pop() else { return Ok(()) };
         let (at, mut taken) = (self.segment_of(new.base), 0);
         let done = steps.into_iter().try_for_each(|step| step.take().map(|()| taken += 1));
+        // Without aborted transactions the first step has nothing to do.
+        let has_aborted = 0 < new.aborted.count() || made.sources.first().is_some_and(|old| 0 < old.aborted_count);
+        let is_changed = usize::from(!has_aborted) < taken;
         if let Err(error) = &done
-            && 0 < taken
+            && is_changed
         {
             self.poison_by(error);
             new.do_without_indexes();
         }
         if STEPS_UNTIL_LOG <= taken {
             made.segments = self.segments.splice(at..at + made.sources.len(), [new]).collect();
-        } else if let Some(old) = self.segments.get_mut(at).filter(|_| 0 < taken) {
+        } else if let Some(old) = self.segments.get_mut(at).filter(|_| is_changed) {
             old.do_without_indexes();
             old.aborted = new.aborted;
         }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use super::Removal;
-use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, read_if_sound, replace_file, sync_all, sync_folder, write_file};
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
@@ -211,9 +211,11 @@ impl DataFolder {
     }
 
     /// The topic's id in the folder of a partition, if there is such a folder and it says one.
-    pub fn topic_id(&self, tp: &TopicPartition) -> Option<TopicId> {
-        let metadata = fs::read_to_string(self.partition(tp).join(files::PARTITION_METADATA)).ok()?;
-        metadata.lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim()))
+    /// Fails for want of a descriptor: the folder of an earlier topic would pass for one of no topic, and be taken over.
+    pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, FolderError> {
+        let path = self.partition(tp).join(files::PARTITION_METADATA);
+        let metadata = read_if_sound(&path).map_err(io_at(&path))?.unwrap_or_default();
+        Ok(String::from_utf8_lossy(&metadata).lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
     }
 
     /// The folders of partitions. What only has a name like one, such as `photos-3`, is somebody else's.
@@ -223,7 +225,7 @@ impl DataFolder {
             let entry = entry.map_err(io_at(&self.path))?;
             let folder = entry.path();
             let Some(tp) = partition_of(&folder).filter(|_| folder.is_dir()) else { continue };
-            let topic_id = self.topic_id(&tp);
+            let topic_id = self.topic_id(&tp)?;
             if topic_id.is_some() || holds_segment(&folder) {
                 found.push(FoundPartition { topic_id, tp, folder });
             }

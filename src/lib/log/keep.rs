@@ -68,12 +68,12 @@ impl Removal {
         self.is_partial
     }
 
-    /// Deletes them.
-    pub fn run(self) -> Result<(), LogError> {
-        for path in self.paths {
-            let removed = if path.is_dir() { remove_tree(&path) } else { std::fs::remove_file(&path) };
+    /// Deletes them. After a failure it may be run again.
+    pub fn run(&self) -> Result<(), LogError> {
+        for path in &self.paths {
+            let removed = if path.is_dir() { remove_tree(path) } else { std::fs::remove_file(path) };
             match removed {
-                Err(source) if source.kind() != io::ErrorKind::NotFound => return Err(LogError::Io { path, source }),
+                Err(source) if source.kind() != io::ErrorKind::NotFound => return Err(io_at(path)(source)),
                 _ => (),
             }
         }
@@ -279,16 +279,14 @@ impl Log {
         if let Some(mut appender) = self.appender.take() {
             appender.cut_tail().map_err(failed)?;
         }
-        self.remove_from(self.segment_of(to) + 1)?;
-        let kept_to = self.truncate_active(to).map_err(failed)?;
+        let kept_to = self.remove_from(self.segment_of(to) + 1).and_then(|()| self.truncate_active(to).map_err(failed));
+        // Also where it has failed: a follower that names an epoch of which it has nothing is told to cut where it ends already, again and again.
+        self.epochs.truncate(self.end);
+        let kept_to = kept_to?;
         if self.gapless_from.is_some_and(|from| self.end < from) {
             self.move_gapless_note(Some(self.end))?;
         }
-        self.keep_epochs(|epochs, _, end| {
-            epochs.truncate(end);
-            // An earlier try may have come no further than to forget them here.
-            true
-        })?;
+        self.keep_epochs(|_, _, _| true)?;
         self.rebuild_producers(now)?;
         self.cut = Cut::Done;
         // A socket keeps the pages that `sendfile` gave it, also beyond the life of this process, and what is written into the page of the cut would
@@ -351,17 +349,15 @@ impl Log {
         self.cuts_count += 1;
         self.cut = Cut::Begun;
         let folder = Arc::clone(&self.folder);
-        self.remove_from(0)?;
+        self.remove_from(0).inspect_err(|_| _ = self.epochs.truncate(self.end))?;
+        self.epochs = super::Epochs::default();
         self.segments.push(Segment::empty(to, now));
         (self.start, self.end, self.recovery_point, self.sealed_end, self.cleaned_to) = (to, to, to, to, to);
         if Offset::ZERO < to {
             // Its name is all that tells the next start where the log is.
             self.active().file(&folder).map_err(io_at(&*folder))?;
         }
-        self.keep_epochs(|epochs, _, _| {
-            *epochs = super::Epochs::default();
-            true
-        })?;
+        self.keep_epochs(|_, _, _| true)?;
         self.forget_producers()?;
         self.move_gapless_note(None)?;
         self.cut = Cut::Done;

@@ -35,7 +35,7 @@ use super::segment::{FileLens, Kind, Segment, Youngest};
 use super::spare::Spare;
 use super::txn::Verifications;
 use super::{Log, LogConfig, LogError, Shutdown, snapshot};
-use crate::os::{LogFile, even_if_full, remove_tree, sync_folder, write_file};
+use crate::os::{LogFile, even_if_full, read_if_sound, remove_tree, sync_folder, write_file};
 use crate::types::files::{self, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, is_old_message};
@@ -369,7 +369,7 @@ impl Log {
         let folder = Arc::clone(&self.folder);
         // Compaction may have taken the end of a transaction that is open in an old snapshot.
         let first = self.segments.get(*places.start()).filter(|_| !self.config.topic.compact);
-        let known = first.and_then(|first| read_snapshot(&folder, first.base));
+        let known = first.map(|first| read_snapshot(&folder, first.base)).transpose()?.flatten();
         let (mut producers, from) = known.map_or((Producers::default(), 0), |known| (known, *places.start()));
         for (i, segment) in self.segments.iter_mut().enumerate().take(places.end() + 1).skip(from) {
             let (found, _) = replay_segment(segment, &folder, Offset::ZERO, &mut producers)?;
@@ -474,7 +474,7 @@ impl Log {
         snapshots.sort_unstable();
         while let Some(at) = snapshots.pop() {
             if (self.first_base()..=self.end).contains(&at)
-                && let Some(producers) = read_snapshot(&self.folder, at)
+                && let Some(producers) = read_snapshot(&self.folder, at).map_err(io_at(&*self.folder))?
             {
                 self.producers = producers;
                 self.snapshot_at = Some(at);
@@ -567,8 +567,8 @@ fn first_header(file: &LogFile) -> io::Result<Option<BatchHeader>> {
 }
 
 /// The producers as of an offset, if their snapshot is there and whole.
-fn read_snapshot(folder: &Path, at: Offset) -> Option<Producers> {
-    snapshot::from_bytes(&std::fs::read(Kind::Snapshot.path(folder, at)).ok()?)
+fn read_snapshot(folder: &Path, at: Offset) -> std::io::Result<Option<Producers>> {
+    Ok(read_if_sound(&Kind::Snapshot.path(folder, at))?.and_then(|bytes| snapshot::from_bytes(&bytes)))
 }
 
 /// Whether the batch at `position` of a segment that begins at offset `segment_base` lies further behind that than indexes count, which is

@@ -66,6 +66,14 @@ pub fn is_out_of_files(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
+/// The bytes of a file that can be done without; `None` where it is missing or cannot be read. Fails only where that says nothing of the file.
+pub fn read_if_sound(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if is_out_of_files(&error) => Err(error),
+        read => Ok(read.ok()),
+    }
+}
+
 /// Whether the device failed, the file system is damaged, or its server has lost the file. No socket gives such an error.
 pub fn is_of_disk(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EIO | libc::EUCLEAN | libc::EBADMSG | libc::ESTALE))

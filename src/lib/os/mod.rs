@@ -18,8 +18,8 @@ pub use appender::{Appender, PrefaultJob, WINDOW_BYTES_MAX, WriteBack};
 pub use child::end_with_us;
 pub use disk::{Disk, FolderDisk};
 pub use durable::{
-    DiskSpace, LockFile, boot_id, disk_space, even_if_full, is_of_disk, is_out_of_files, is_out_of_room, is_unwritable, remove_tree,
-    replace_file, sync_all, sync_folder, write_file,
+    DiskSpace, LockFile, boot_id, disk_space, even_if_full, is_of_disk, is_out_of_files, is_out_of_room, is_unwritable, read_if_sound,
+    remove_tree, replace_file, sync_all, sync_folder, write_file,
 };
 pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
 pub use listener::{accept_unpaced, inherited_listener};

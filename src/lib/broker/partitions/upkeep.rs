@@ -52,7 +52,9 @@ impl Partitions {
         let mut next = due.removal;
         while let Some(removal) = next {
             let has_more = removal.is_partial();
-            removal.run().unwrap_or_else(|error| undeleted(&error));
+            if removal.run().inspect_err(undeleted).is_err() {
+                self.remove_later([removal]);
+            }
             next = has_more.then(|| partition.retain(clock.wall(), retention).inspect_err(undeleted).ok()?).flatten();
         }
         due.flush_to

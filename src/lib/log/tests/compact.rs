@@ -426,3 +426,15 @@ fn how_far_compaction_reaches_is_known_after_a_crash_and_takes_markers_in() {
     log.append_as_leader(&ValidBatch::marker(&end, NOW), epoch(0), NOW).expect("appends");
     assert_eq!(log.compaction_reach(log.end()), offset(5));
 }
+
+#[test]
+fn an_exchange_that_has_changed_nothing_costs_no_appends() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = overwritten(folder.path());
+    let index = Kind::Index.path(log.folder(), Offset::ZERO);
+    let _ = std::fs::remove_file(&index);
+    std::fs::create_dir(&index).expect("is in the way");
+    let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
+    job.run(|made| log.compacted(made)).expect_err("it cannot go");
+    put(&mut log, 0, b"value", NOW.0);
+}

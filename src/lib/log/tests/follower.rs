@@ -291,6 +291,21 @@ fn a_cut_that_failed_is_ended_by_the_next_append() {
     }
 }
 
+/// A follower asks by its last epoch, and no append may come that would end the cut.
+#[test]
+fn a_cut_that_fails_forgets_the_epochs_of_what_is_gone() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut log = open(folder.path(), &config(&[]), CLEAN);
+    for i in 0..3 {
+        log.append_as_leader(&sequenced(2 * i), epoch(i), NOW).expect("appends");
+        log.roll(NOW).expect("rolls");
+    }
+    // Nothing can be set aside under the name of a folder that has something in it.
+    std::fs::create_dir_all(log.folder().join(format!("{:020}.log.deleted/x", 2))).expect("is in the way");
+    log.truncate_to(offset(1), NOW).expect_err("no place");
+    assert_eq!((log.end(), log.latest_epoch()), (offset(4), Some(epoch(1))));
+}
+
 /// Everybody waits while a file is copied, and it may have a gigabyte.
 #[test]
 fn a_cut_behind_all_readers_copies_nothing() {

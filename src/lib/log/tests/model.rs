@@ -177,7 +177,7 @@ impl Run {
             Step::Keep => {
                 let end = self.log().end();
                 let kept = self.log().housekeeping(NOW, end, true).expect("keeps");
-                kept.removal.map_or(Ok(()), Removal::run).expect("removes");
+                kept.removal.as_ref().map_or(Ok(()), Removal::run).expect("removes");
                 if let Some(job) = self.log().flush_job().expect("a job") {
                     self.log().flushed(job.run(), NOW).expect("flushed");
                 }
@@ -213,7 +213,7 @@ fn retention_takes_old_segments_by_size_and_by_time() {
         let size = run.log().size_bytes();
         let later = WallMs(NOW.0 + 1500);
         let half = run.log().housekeeping(later, offset(400), true).expect("keeps");
-        half.removal.map_or(Ok(()), Removal::run).expect("removes");
+        half.removal.as_ref().map_or(Ok(()), Removal::run).expect("removes");
         assert!(run.log().start() <= offset(400), "nothing above the high watermark goes");
         let end = run.log().end();
         let kept = run.log().housekeeping(later, end, true).expect("keeps");

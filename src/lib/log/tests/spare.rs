@@ -40,7 +40,7 @@ fn has_spare(folder: &TempDir) -> bool {
 }
 
 fn keep_house(log: &mut Log, now: WallMs) {
-    log.housekeeping(now, log.end(), false).expect("keeps house").removal.map_or(Ok(()), Removal::run).expect("removes");
+    log.housekeeping(now, log.end(), false).expect("keeps house").removal.as_ref().map_or(Ok(()), Removal::run).expect("removes");
 }
 
 fn reopen(folder: &TempDir, log: Log, opened: OpenAs) -> Log {
