@@ -410,7 +410,7 @@ impl Log {
 
     /// Puts a new segment in place. Only names change here: what was there before is in `made` then, to be dropped without the lock, for to give
     /// back the room of large files takes long. Returns whether the job may go on: not where its segments changed since, by retention or truncation,
-    /// nor where the settings did: they may ask to keep what it takes.
+    /// nor where the settings did that say what is kept.
     /// What lies behind them is left for the next run, too, for a tombstone must not go before the records that it deletes.
     pub fn compacted(&mut self, made: &mut Compacted) -> Result<bool, LogError> {
         let is_same = |source: &Source| {
@@ -418,7 +418,8 @@ impl Log {
             let held = self.segments.get(i).filter(|segment| segment.base == source.base && i + 1 < self.segments.len());
             held.is_some_and(|segment| segment.bytes_len == source.bytes_len)
         };
-        if made.cuts_count != self.cuts_count || made.config != self.config || !made.sources.iter().all(is_same) {
+        let keeps = |config: &LogConfig| (config.topic.compact, config.topic.min_compaction_lag_ms, config.topic.delete_retention_ms);
+        if made.cuts_count != self.cuts_count || keeps(&made.config) != keeps(&self.config) || !made.sources.iter().all(is_same) {
             return Ok(false);
         }
         self.exchange(made)?;
