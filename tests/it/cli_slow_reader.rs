@@ -204,3 +204,13 @@ fn a_member_that_waits_for_its_reader_follows_its_coordinator() {
     is_on.store(true, Ordering::SeqCst);
     until("it asks who coordinates", LONG, || watched.is_over().then_some(()));
 }
+
+#[test]
+fn a_heartbeat_is_not_waited_for_until_the_session_is_over() {
+    let watched = Watched::start();
+    ok(&watched.node, &["produce", "t"], b"1\n");
+    let settings = ["session.timeout.ms=6000", "enable.auto.commit=false", "metadata.max.age.ms=600000"];
+    let mut member = member(&watched.node, &settings.map(|setting| ["-X", setting]).concat());
+    member.expect("1\n");
+    assert!(watched.holds(ApiKey::Heartbeat).recv_timeout(LONG).unwrap(), "it asks who coordinates before the connection is given up");
+}

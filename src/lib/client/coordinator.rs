@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::metadata::address;
 use super::{Client, ClientError, Lane, Target, Topics, lock};
 use crate::types::BrokerId;
 use crate::wire::api::Request;
@@ -57,13 +58,14 @@ impl Client {
         let (key_type, key) = of.wire();
         let request = FindCoordinatorRequest { key: key.to_owned(), key_type, coordinator_keys: vec![key.to_owned()] };
         let response = self.call_any(&request).await?;
-        let (id, code, message) = match response.coordinators.into_iter().next() {
-            Some(found) => (found.node_id, found.error_code, found.error_message),
-            None => (response.node_id, response.error_code, response.error_message),
+        let (id, at, code, message) = match response.coordinators.into_iter().next() {
+            Some(found) => (found.node_id, address(&found.host, found.port), found.error_code, found.error_message),
+            None => (response.node_id, address(&response.host, response.port), response.error_code, response.error_message),
         };
         ClientError::check(|| of.to_string(), code, message)?;
         let coordinator = BrokerId::new(id).ok_or_else(|| ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, None))?;
-        if !self.cluster().brokers.contains_key(&coordinator) {
+        // Another broker may answer where it was.
+        if self.cluster().brokers.get(&coordinator).is_none_or(|known| known.address != at) {
             self.ask_metadata(Topics::None, false).await?;
         }
         lock(&self.shared.coordinators).insert(of.clone(), coordinator);
@@ -152,7 +154,7 @@ impl Client {
                 let was_unsure = unsure.swap(true, Ordering::Relaxed);
                 connection.answer(pending).await.map(|response| (response, was_unsure))
             };
-            let failure = match asked.await {
+            let failure = match self.awaited(Target::Broker(coordinator), asked).await {
                 Ok((response, was_unsure)) => match ErrorCode::from(code(&response)) {
                     code if retried(code) => {
                         // It has not looked at the request. The coordinator of a transaction says so after its write, too.

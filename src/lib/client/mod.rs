@@ -27,6 +27,7 @@ pub mod peer;
 mod producer;
 mod properties;
 pub(crate) mod security;
+mod silence;
 mod together;
 
 pub use crate::access::{
@@ -306,7 +307,7 @@ impl Client {
         let mut dials = Dials { client: self, left: self.anybody().into(), open: JoinSet::new() };
         while let Some((target, connected)) = dials.next().await {
             let answered = match connected {
-                Ok(connection) => connection.call(request).await,
+                Ok(connection) => self.awaited(target.clone(), connection.call(request)).await,
                 Err(error) => Err(error),
             };
             match answered {
@@ -381,14 +382,10 @@ impl Client {
         self.shared.first.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A broker left a request without an answer: whoever asks anybody asks the others first.
-    pub(crate) fn fell_silent(&self, broker: BrokerId) {
-        lock(&self.shared.silent).insert(Target::Broker(broker));
-    }
-
     /// Sends to one broker.
     pub(crate) async fn call<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
-        self.connection(Target::Broker(broker), Lane::General).await?.call(request).await
+        let asked = async { self.connection(Target::Broker(broker), Lane::General).await?.call(request).await };
+        self.awaited(Target::Broker(broker), asked).await
     }
 
     /// The same, and `has_left` is set once a connection has the request.

@@ -211,7 +211,11 @@ impl Admin {
         let mut unsure = BTreeSet::new();
         for attempt in 0.. {
             let known = names.iter().all(|name| self.client.cluster().topics.contains_key(name));
-            let fresh = 0 < attempt || !known;
+            // Such a one would take all the patience, and there would be no second try.
+            let is_led_in_silence = |tp| {
+                self.client.cluster().partition(tp).and_then(|it| it.leader).is_some_and(|leader| self.client.has_fallen_silent(leader))
+            };
+            let fresh = 0 < attempt || !known || left.keys().any(is_led_in_silence);
             if fresh {
                 self.client.metadata(Topics::Named(&names)).await.map_err(|error| error.of_change(!unsure.is_empty()))?;
             }

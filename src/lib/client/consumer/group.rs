@@ -464,16 +464,14 @@ impl Group {
                 }
                 // A coordinator that moves is found again before the session is over.
                 Err(Step::Retry(error)) if last_heard.elapsed() < self.board.config.session_timeout => {
-                    self.client.forget_coordinator(&self.group);
-                    if error.code().is_none() {
-                        let _ = self.client.ask_metadata(Topics::None, false).await;
-                    }
+                    doubt_coordinator(&self.client, &self.group, error.code().is_none()).await;
                 }
                 Err(step) => return step,
             }
             if look_at <= Instant::now() {
                 look_at = Instant::now() + self.client.config().metadata_age_max;
-                if self.topics_changed().await {
+                // No heartbeat is sent meanwhile.
+                if tokio::time::timeout(self.board.config.session_timeout / 3, self.topics_changed()).await == Ok(true) {
                     return Step::Join;
                 }
             }
@@ -505,7 +503,12 @@ impl Group {
             let coordinator: BrokerId = self.client.coordinator(&self.group).await?;
             self.client.call(coordinator, &request).await
         };
-        let response = answered.await.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
+        // Where the coordinator stands still, the next one has to be found before our session with that is over.
+        let after = self.board.config.session_timeout / 2;
+        let late =
+            |_| Err(ClientError::Timeout { what: format!("Heartbeat of group '{}'", self.group), after, setting: "session.timeout.ms" });
+        let answered = tokio::time::timeout(after, answered).await.unwrap_or_else(late);
+        let response = answered.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
         self.check(response.error_code)
     }
 

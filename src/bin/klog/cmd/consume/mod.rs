@@ -358,12 +358,13 @@ impl Reading<'_> {
                 self.hand_over(Until::Taken)?;
                 let positions = self.positions();
                 let settled = self.stop.clone().unless_asked(self.commits.settle(&self.consumer, positions)).await;
-                if settled.transpose()?.is_none() {
-                    // The last commit says it all: until the next poll, which never comes, the partitions are ours.
-                    return Ok(false);
-                }
+                // The last commit says it all: until the next poll, which never comes, the partitions are ours.
+                let Some(refusal) = settled.transpose()? else { return Ok(false) };
                 if self.commits.take_put_out() {
                     self.tell_put_out();
+                } else if let Some(error) = refusal.filter(|_| 0 < self.printer.printed) {
+                    self.talk
+                        .warn(format!("what was printed before a rebalance is not known to be committed, and may come again: {error}"));
                 }
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
