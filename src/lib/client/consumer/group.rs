@@ -47,24 +47,19 @@ impl Wanted {
 
 /// Notes that the coordinator was asked in vain once more, and waits before it is looked for anew.
 pub(super) async fn back_off(client: &Client, board: &Board, group: &str, error: ClientError, failures: &mut u32) {
+    client.forget_coordinator(group);
     let is_unanswered = error.code().is_none();
     {
         let trouble = &mut board.state().group_trouble;
         *trouble = Some((trouble.take().map_or_else(Instant::now, |(since, _)| since), error));
     }
-    doubt_coordinator(client, group, is_unanswered).await;
+    if is_unanswered {
+        // The coordinator may be gone for good: learn who is there.
+        let _ = client.ask_metadata(Topics::None, false).await;
+    }
     let wait = backoff(client.config().retry_backoff, client.config().retry_backoff_max, *failures);
     *failures = failures.saturating_add(1);
     tokio::time::sleep(wait).await;
-}
-
-/// Has the next request look for the coordinator anew.
-pub(super) async fn doubt_coordinator(client: &Client, group: &str, is_unanswered: bool) {
-    client.forget_coordinator(group);
-    if is_unanswered {
-        // It may be gone for good: learn who is there.
-        let _ = client.ask_metadata(Topics::None, false).await;
-    }
 }
 
 /// After so many heartbeats without a rebalance nobody gives anything up for us.
@@ -212,8 +207,8 @@ impl Group {
             tokio::select! {
                 () = &mut dealt => return Ok(()),
                 () = tokio::time::sleep(self.board.config.heartbeat_interval) => {
-                    if let Err(Step::Retry(error)) = self.heartbeat().await {
-                        doubt_coordinator(&self.client, &self.group, error.code().is_none()).await;
+                    if let Err(Step::Retry(_)) = self.heartbeat().await {
+                        self.client.forget_coordinator(&self.group);
                     }
                 }
             }
@@ -463,8 +458,8 @@ impl Group {
                     }
                 }
                 // A coordinator that moves is found again before the session is over.
-                Err(Step::Retry(error)) if last_heard.elapsed() < self.board.config.session_timeout => {
-                    doubt_coordinator(&self.client, &self.group, error.code().is_none()).await;
+                Err(Step::Retry(_)) if last_heard.elapsed() < self.board.config.session_timeout => {
+                    self.client.forget_coordinator(&self.group);
                 }
                 Err(step) => return step,
             }

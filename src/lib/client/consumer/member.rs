@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::group::{Wanted, back_off, doubt_coordinator};
+use super::group::{Wanted, back_off};
 use super::pace::Pace;
 use super::reading::Board;
 use super::{Event, Position};
@@ -253,9 +253,9 @@ impl Member {
                 () = &mut dealt => return Ok(()),
                 () = tokio::time::sleep(self.interval) => match self.heartbeat(Say::Alive).await {
                     Ok(()) => (),
-                    Err(Step::Retry(error)) => {
+                    Err(Step::Retry(_)) => {
                         self.unheard = true;
-                        doubt_coordinator(&self.client, &self.group, error.code().is_none()).await;
+                        self.client.forget_coordinator(&self.group);
                     }
                     Err(step) => return Err(step),
                 },
