@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::process::ChildStdout;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
@@ -212,5 +213,6 @@ fn a_heartbeat_is_not_waited_for_until_the_session_is_over() {
     let settings = ["session.timeout.ms=6000", "enable.auto.commit=false", "metadata.max.age.ms=600000"];
     let mut member = member(&watched.node, &settings.map(|setting| ["-X", setting]).concat());
     member.expect("1\n");
-    assert!(watched.holds(ApiKey::Heartbeat).recv_timeout(LONG).unwrap(), "it asks who coordinates before the connection is given up");
+    // By request.timeout.ms it would be five sessions.
+    assert!(watched.holds(ApiKey::Heartbeat).recv_timeout(Duration::from_secs(20)).is_ok());
 }

@@ -77,7 +77,7 @@ struct Shared {
     slots: Mutex<BTreeMap<(Target, Lane), Arc<Slot>>>,
     cluster: RwLock<Arc<Cluster>>,
     coordinators: Mutex<BTreeMap<Coordinated, BrokerId>>,
-    /// Who did not answer in time when anybody would have done: they are asked last until they answer.
+    /// Who did not answer in time: where anybody would do, they are asked last until they answer.
     silent: Mutex<BTreeSet<Target>>,
     /// With which of the known brokers whoever asks anybody begins, counted on for ever.
     first: AtomicUsize,

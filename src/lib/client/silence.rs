@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Client, Target, lock};
+use super::{Client, ClientError, Target, lock};
 use crate::types::BrokerId;
 
 /// A request that is dropped sooner says nothing of its broker.
@@ -35,16 +35,18 @@ impl Client {
         lock(&self.shared.coordinators).retain(|_, coordinator| *coordinator != broker);
     }
 
-    /// Whether it has, and was not the one to answer for all since.
+    /// Whether it has, and has not answered since.
     pub(crate) fn has_fallen_silent(&self, broker: BrokerId) -> bool {
         lock(&self.shared.silent).contains(&Target::Broker(broker))
     }
 
     /// What comes of a request to `target`, which has fallen silent if this is dropped after a long wait.
-    pub(super) async fn awaited<T>(&self, target: Target, request: impl Future<Output = T>) -> T {
+    pub(super) async fn awaited<T>(&self, target: Target, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
         let mut awaited = Awaited { client: self, target: Some(target), since: Instant::now() };
         let outcome = request.await;
-        awaited.target = None;
+        if let Some(target) = awaited.target.take().filter(|_| outcome.is_ok()) {
+            lock(&self.shared.silent).remove(&target);
+        }
         outcome
     }
 }

@@ -19,7 +19,7 @@ use super::protocol::{Subscription, decode_assignment, encode_assignment};
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
-use crate::client::{Assignor, Client, ClientError, Slot, Target, Topics, backoff};
+use crate::client::{Assignor, Client, ClientError, Lane, Slot, Target, Topics, backoff};
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::MetadataRequest;
@@ -54,8 +54,8 @@ pub(super) async fn back_off(client: &Client, board: &Board, group: &str, error:
         *trouble = Some((trouble.take().map_or_else(Instant::now, |(since, _)| since), error));
     }
     if is_unanswered {
-        // The coordinator may be gone for good: learn who is there.
-        let _ = client.ask_metadata(Topics::None, false).await;
+        // The coordinator may be gone for good: learn who is there. Not for long, for the session runs.
+        let _ = tokio::time::timeout(board.config.session_timeout / 3, client.ask_metadata(Topics::None, false)).await;
     }
     let wait = backoff(client.config().retry_backoff, client.config().retry_backoff_max, *failures);
     *failures = failures.saturating_add(1);
@@ -441,15 +441,17 @@ impl Group {
     async fn stay(&mut self) -> Step {
         let mut last_heard = Instant::now();
         let mut look_at = Instant::now() + self.client.config().metadata_age_max;
-        let mut quiet = 0;
+        let (mut quiet, mut failures) = (0, 0);
         loop {
-            tokio::time::sleep(self.board.config.heartbeat_interval).await;
+            // The first that fails may have taken most of the session.
+            let interval = self.board.config.heartbeat_interval;
+            tokio::time::sleep(if failures == 1 { interval.min(self.client.config().retry_backoff) } else { interval }).await;
             if self.board.is_away(&self.board.state()) {
                 return self.pause().await;
             }
             match self.heartbeat().await {
                 Ok(()) => {
-                    last_heard = Instant::now();
+                    (last_heard, failures) = (Instant::now(), 0);
                     quiet += 1;
                     self.board.regain(&self.client.cluster());
                     if !self.told && QUIET_HEARTBEATS <= quiet {
@@ -459,6 +461,7 @@ impl Group {
                 }
                 // A coordinator that moves is found again before the session is over.
                 Err(Step::Retry(_)) if last_heard.elapsed() < self.board.config.session_timeout => {
+                    failures += 1;
                     self.client.forget_coordinator(&self.group);
                 }
                 Err(step) => return step,
@@ -496,14 +499,15 @@ impl Group {
         };
         let answered = async {
             let coordinator: BrokerId = self.client.coordinator(&self.group).await?;
-            self.client.call(coordinator, &request).await
+            // Where the coordinator stands still, the next one has to be found before our session with that is over.
+            let limit = self.client.config().request_timeout.min(self.board.config.session_timeout * 2 / 3);
+            let answered = self.client.connection(Target::Broker(coordinator), Lane::General).await?.call_within(&request, limit).await;
+            if let Err(ClientError::Timeout { .. }) = answered {
+                self.client.fell_silent(coordinator);
+            }
+            answered
         };
-        // Where the coordinator stands still, the next one has to be found before our session with that is over.
-        let after = self.board.config.session_timeout / 2;
-        let late =
-            |_| Err(ClientError::Timeout { what: format!("Heartbeat of group '{}'", self.group), after, setting: "session.timeout.ms" });
-        let answered = tokio::time::timeout(after, answered).await.unwrap_or_else(late);
-        let response = answered.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
+        let response = answered.await.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
         self.check(response.error_code)
     }
 
