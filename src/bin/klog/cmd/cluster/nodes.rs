@@ -254,9 +254,10 @@ fn in_turn(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<BrokerId>>,
     if let Some(away) = state.nodes.iter().find(|node| !ids.contains(&node.id()) && node.state() != State::Running) {
         return Err(failure(ClusterError::WrongState { id: away.id(), is: away.state() }));
     }
-    // It would never be the second one's turn.
-    if let Some(id) = state.apart().first().filter(|_| 1 < ids.len()) {
-        return Err(failure(ClusterError::CutOff { id: *id }));
+    // The wait for it would keep `heal` out, and the others from their turns.
+    let is_needed = |id: &BrokerId| ids.contains(id) || state.node(*id).is_ok_and(|node| node.voter);
+    if let Some(id) = state.apart().into_iter().find(is_needed).filter(|_| 1 < ids.len()) {
+        return Err(failure(ClusterError::CutOff { id }));
     }
     let runs = |id: &BrokerId| state.node(*id).is_ok_and(|node| node.state() == State::Running);
     let (running, idle): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().copied().partition(runs);
