@@ -547,3 +547,23 @@ async fn a_client_that_does_not_read_keeps_nobody_from_the_controller() {
     nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some()).await;
     assert_eq!(nodes.ask(other, 5, &new_topic("t", 1)).await.topics[0].error_code, 0);
 }
+
+/// What was given up for lost behind a cut, and done otherwise meanwhile, would be done once more when that is mended.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_a_node_has_given_up_does_not_leave_it_later() {
+    let nodes = Nodes::start(3, &["broker.session.timeout.ms=600000", ONE_CONTROLLER]).await;
+    let controller = nodes.controller().await;
+    let number = controller % 3 + 1;
+    let node = nodes.server(number).node();
+    let create = async |name| {
+        let made = async { while node.create_on_demand(&[name]).await.is_err() {} };
+        tokio::time::timeout(LONG, made).await.expect("it is made");
+    };
+    create("before").await;
+    nodes.isolate(number);
+    assert!(node.create_on_demand(&["given-up"]).await.is_err());
+    nodes.heal(number);
+    create("after").await;
+    assert!(node.image().topic("given-up").is_none());
+    nodes.stop_all().await;
+}

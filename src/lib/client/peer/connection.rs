@@ -60,11 +60,18 @@ struct Shared {
 struct Outgoing {
     frame: Vec<u8>,
     at: Instant,
+    /// Its correlation id, where it is to be answered.
+    asks: Option<i32>,
 }
 
 impl Shared {
     fn waiting(&self) -> MutexGuard<'_, Option<HashMap<i32, oneshot::Sender<Bytes>>>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Not a request that was given up: its asker may have had it done elsewhere, and gone on. It would be carried out once more.
+    fn is_to_leave(&self, outgoing: &Outgoing) -> bool {
+        outgoing.asks.is_none_or(|correlation| self.waiting().as_ref().is_some_and(|waiting| waiting.contains_key(&correlation)))
     }
 
     /// Who waits learns it by a dropped sender.
@@ -103,7 +110,7 @@ impl PeerConnection {
             None => return Err(PeerError::Ended),
         };
         let abandoned = Abandoned { shared: &self.shared, correlation };
-        let outgoing = Outgoing { frame: frame(correlation, version, request), at: Instant::now() };
+        let outgoing = Outgoing { frame: frame(correlation, version, request), at: Instant::now(), asks: Some(correlation) };
         self.outgoing.send(outgoing).await.map_err(|_| PeerError::Ended)?;
         let frame = answer.await.map_err(|_| PeerError::Ended)?;
         drop(abandoned);
@@ -113,7 +120,7 @@ impl PeerConnection {
 
     /// Sends something that is not answered; it is dropped where too much waits already.
     pub fn post<R: Request>(&self, version: i16, request: &R) -> Result<(), PeerError> {
-        let outgoing = Outgoing { frame: frame(self.correlation(), version, request), at: Instant::now() };
+        let outgoing = Outgoing { frame: frame(self.correlation(), version, request), at: Instant::now(), asks: None };
         self.outgoing.try_send(outgoing).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => PeerError::Busy(self.peer),
             mpsc::error::TrySendError::Closed(_) => PeerError::Ended,
@@ -177,19 +184,23 @@ fn frame<R: Request>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> 
 }
 
 async fn write_all(mut socket: OwnedWriteHalf, mut inbox: mpsc::Receiver<Outgoing>, mut gate: Gate, shared: Arc<Shared>) {
-    while let Some(Outgoing { mut frame, at }) = inbox.recv().await {
+    while let Some(first) = inbox.recv().await {
         let delay = gate.delay();
         if !delay.is_zero() {
             // Counted from when it was handed over, so that messages behind it are late by no more than it is.
-            tokio::time::sleep_until(at + delay).await;
-        } else {
-            while frame.len() < WRITE_BYTES_MAX
-                && let Ok(next) = inbox.try_recv()
-            {
+            tokio::time::sleep_until(first.at + delay).await;
+        }
+        gate.pass().await;
+        // What is delayed is on its way, and cannot be called back.
+        let mut frame = if !delay.is_zero() || shared.is_to_leave(&first) { first.frame } else { Vec::new() };
+        while delay.is_zero()
+            && frame.len() < WRITE_BYTES_MAX
+            && let Ok(next) = inbox.try_recv()
+        {
+            if shared.is_to_leave(&next) {
                 frame.extend_from_slice(&next.frame);
             }
         }
-        gate.pass().await;
         if socket.write_all(&frame).await.is_err() {
             return shared.end();
         }
