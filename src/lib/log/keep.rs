@@ -238,15 +238,14 @@ impl Log {
     /// Forgets the epochs below the log's start. On a full disk the file keeps them, and the next change or start drops them: making room
     /// is just what must not fail there.
     fn forget_epochs(&mut self) {
-        let _ = self.keep_epochs(|epochs, start, _| epochs.advance(start));
+        if self.epochs.advance(self.start) {
+            let _ = self.write_epochs();
+        }
     }
 
-    fn keep_epochs(&mut self, change: impl Fn(&mut super::Epochs, Offset, Offset) -> bool) -> Result<(), LogError> {
-        if change(&mut self.epochs, self.start, self.end) {
-            let path = self.folder.join(LEADER_EPOCHS);
-            write_file(&path, self.epochs.to_text().as_bytes()).map_err(io_at(path))?;
-        }
-        Ok(())
+    fn write_epochs(&self) -> Result<(), LogError> {
+        let path = self.folder.join(LEADER_EPOCHS);
+        write_file(&path, self.epochs.to_text().as_bytes()).map_err(io_at(path))
     }
 
     /// Raises the log's start (DeleteRecords): what lies below is not read any more, and goes with its segments in the next housekeeping.
@@ -286,7 +285,7 @@ impl Log {
         if self.gapless_from.is_some_and(|from| self.end < from) {
             self.move_gapless_note(Some(self.end))?;
         }
-        self.keep_epochs(|_, _, _| true)?;
+        self.write_epochs()?;
         self.rebuild_producers(now)?;
         self.cut = Cut::Done;
         // A socket keeps the pages that `sendfile` gave it, also beyond the life of this process, and what is written into the page of the cut would
@@ -357,7 +356,7 @@ impl Log {
             // Its name is all that tells the next start where the log is.
             self.active().file(&folder).map_err(io_at(&*folder))?;
         }
-        self.keep_epochs(|_, _, _| true)?;
+        self.write_epochs()?;
         self.forget_producers()?;
         self.move_gapless_note(None)?;
         self.cut = Cut::Done;
