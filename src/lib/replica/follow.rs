@@ -58,7 +58,7 @@ pub enum LeaderSaid {
 /// What a follower's own log is like when an answer comes. It may be as long as it was when the question was asked, and not be the same: it was
 /// cut, and copied from another leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OwnLog {
+pub struct FollowerLog {
     /// Its first offset.
     pub start: Offset,
     /// The epoch of its last record.
@@ -97,8 +97,8 @@ impl Replica {
     }
 
     /// What an answer means for this log.
-    pub fn copied(&self, asked: &CopyAsk, log: OwnLog, said: LeaderSaid) -> Todo {
-        let OwnLog { last_epoch, has_open, .. } = log;
+    pub fn copied(&self, asked: &CopyAsk, log: FollowerLog, said: LeaderSaid) -> Todo {
+        let FollowerLog { last_epoch, has_open, .. } = log;
         if self.copy_ask(last_epoch) != Some(*asked) {
             return Todo::Nothing;
         }
@@ -125,7 +125,7 @@ impl Replica {
     }
 
     /// A replica that may be elected meanwhile is never emptied: one that leads while it is empty would cost all the others their records.
-    fn cut_to(&self, cut: Offset, log: OwnLog) -> Todo {
+    fn cut_to(&self, cut: Offset, log: FollowerLog) -> Todo {
         let would_lack_keys = log.start < cut && cut < log.compaction_reach;
         if would_lack_keys && !self.is_in_sync() && !self.rules.elects_uncleanly { Todo::CopyAnew(cut) } else { Todo::CutTo(cut) }
     }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
 
-pub use follow::{CopyAsk, LeaderSaid, OwnLog, Todo};
+pub use follow::{CopyAsk, FollowerLog, LeaderSaid, Todo};
 pub use isr::IsrAnswer;
 use isr::Proposal;
 use leader::Follower;

@@ -260,8 +260,12 @@ impl World {
         }
         let Some(replica) = &node.replica else { return };
         // Any record may be one of a transaction that is open, and any that is committed may have replaced an earlier one.
-        let own =
-            OwnLog { start: node.log.start, last_epoch: node.log.latest(), has_open: true, compaction_reach: replica.high_watermark() };
+        let own = FollowerLog {
+            start: node.log.start,
+            last_epoch: node.log.latest(),
+            has_open: true,
+            compaction_reach: replica.high_watermark(),
+        };
         match replica.copied(&ask, own, said) {
             Todo::Nothing | Todo::Rest => (),
             Todo::Append => {

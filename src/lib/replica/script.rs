@@ -245,7 +245,7 @@ impl Stage {
                 let asked = self.asked.expect("asked before");
                 let last_epoch = named("last").map_or(asked.last_epoch, |text| Some(epoch(text)));
                 let [start, compaction_reach] = ["own_start", "compacted"].map(|key| named(key).map_or(Offset::ZERO, offset));
-                let own = OwnLog { start, last_epoch, has_open: named("open").is_some(), compaction_reach };
+                let own = FollowerLog { start, last_epoch, has_open: named("open").is_some(), compaction_reach };
                 format!("{:?}", replica.copied(&asked, own, heard(words))).to_lowercase()
             }
             other => panic!("no command {other}"),

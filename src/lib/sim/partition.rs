@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::bug::Bug;
 use crate::log::{Log, LogConfig, OpenAs, Shutdown, TxnProof, ValidBatch};
-use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, LeaderSaid, LogMarks, OwnLog, Replica, ReplicaRules, Ticket, Todo};
+use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, FollowerLog, LeaderSaid, LogMarks, Replica, ReplicaRules, Ticket, Todo};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::BatchMut;
 
@@ -195,7 +195,7 @@ impl Part {
             Said::Range { start, end } => LeaderSaid::Range { start: *start, end: *end },
             Said::NotNow => LeaderSaid::NotNow,
         };
-        let own = OwnLog {
+        let own = FollowerLog {
             start: self.log.start(),
             last_epoch: self.log.latest_epoch(),
             has_open: self.log.first_unstable(self.log.end()).is_some(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::log::{AppendError, Log, LogError};
-use crate::replica::{Assignment, CopyAsk, Event, LeaderSaid, OwnLog, Todo};
+use crate::replica::{Assignment, CopyAsk, Event, FollowerLog, LeaderSaid, Todo};
 use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
 
 use super::super::notices::Work;
@@ -123,7 +123,7 @@ impl Partition {
         };
         let (committed, start, end) = (state.replica.high_watermark(), log.start(), log.end());
         let has_open = log.first_unstable(log.end()).is_some();
-        let own = OwnLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(committed) };
+        let own = FollowerLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(committed) };
         // Where more is cut than is lost, for the rest is copied anew.
         let mut lost_from = None;
         let moved_back = match state.replica.copied(asked, own, said) {
