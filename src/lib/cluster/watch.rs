@@ -112,14 +112,20 @@ mod tests {
     use super::super::{Wanted, start};
     use super::*;
 
+    /// A cluster of one node, which is a process that waits for input.
+    fn one_that_runs(folder: &std::path::Path) -> (Home, BrokerId, ClusterState, std::process::Child) {
+        let home = Home::at(folder);
+        let id = BrokerId::new(1).unwrap();
+        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), folder.join("log"))]);
+        let child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
+        (state.nodes[0].process, state.nodes[0].wanted) = (Process::of(child.id().cast_signed()), Wanted::Running);
+        (home, id, state, child)
+    }
+
     #[tokio::test]
     async fn an_end_before_the_first_look_is_told() {
         let folder = tempfile::tempdir().unwrap();
-        let home = Home::at(folder.path());
-        let id = BrokerId::new(1).unwrap();
-        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), folder.path().join("log"))]);
-        let mut child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) = (Process::of(child.id().cast_signed()), Wanted::Running);
+        let (home, id, state, mut child) = one_that_runs(folder.path());
         home.write(&state).unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
@@ -131,11 +137,7 @@ mod tests {
     #[tokio::test]
     async fn a_death_is_told_though_the_node_was_stopped_before_the_next_look() {
         let folder = tempfile::tempdir().unwrap();
-        let home = Home::at(folder.path());
-        let id = BrokerId::new(1).unwrap();
-        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), folder.path().join("log"))]);
-        let mut child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) = (Process::of(child.id().cast_signed()), Wanted::Running);
+        let (home, id, mut state, mut child) = one_that_runs(folder.path());
         state.owner = Process::of(std::process::id().cast_signed());
         let mut watch = Watch::new(&home, &state);
         child.kill().unwrap();
