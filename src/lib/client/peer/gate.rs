@@ -7,7 +7,7 @@ use tokio::sync::watch;
 /// What is wrong with the way to another node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fault {
-    /// Nothing passes in either direction; nothing is lost, and no connection ends by it.
+    /// Nothing passes in either direction; nothing is lost but requests that are given up meanwhile, and no connection ends by it.
     pub blocked: bool,
     /// How long each message is held back.
     pub delay: Duration,
