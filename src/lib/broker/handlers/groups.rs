@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::group::{CommitOffsets, Event, Generation, GroupError, InstanceId, MemberId, OffsetToCommit, Reply, Ticket, Whom};
-use crate::types::{PartitionIndex, TopicPartition};
+use crate::group::{CommitOffsets, Committed, Event, Generation, GroupError, InstanceId, MemberId, OffsetToCommit, Reply, Ticket, Whom};
+use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition, WallMs};
 use crate::wire::error::ErrorCode;
 
 use super::super::context::Context;
@@ -40,6 +40,28 @@ pub fn partition_of(topic: Option<&Arc<Topic>>, index: i32) -> Option<TopicParti
     let topic = topic?;
     let partition = PartitionIndex::new(index)?;
     (usize::try_from(index).ok()? < topic.partitions.len()).then(|| TopicPartition { topic: topic.name.clone(), partition })
+}
+
+/// An offset as a request has it, where its topic is there and has that partition. The time is the coordinator's to put in.
+pub fn to_commit(topic: Option<&Arc<Topic>>, index: i32, offset: i64, epoch: i32, metadata: Option<&str>) -> Option<OffsetToCommit> {
+    let committed = Committed {
+        offset,
+        leader_epoch: LeaderEpoch::new(epoch),
+        metadata: metadata.unwrap_or_default().into(),
+        committed_at: WallMs(0),
+        expires_at: None,
+        topic_id: Some(topic?.id),
+    };
+    Some(OffsetToCommit { partition: partition_of(topic, index)?, committed })
+}
+
+/// One code for each offset of a commit, or one for all.
+pub fn commit_codes(reply: Result<Reply, Unavailable>) -> Result<Vec<ErrorCode>, ErrorCode> {
+    let code = |answer: Result<(), GroupError>| answer.map_or_else(to_wire::commit, |()| ErrorCode::None);
+    match reply.map_err(to_wire::unavailable)? {
+        Reply::Commit(answers) => Ok(answers.map_err(to_wire::commit)?.into_iter().map(code).collect()),
+        other => unreachable!("an event is answered in kind, not by {other:?}"),
+    }
 }
 
 /// The event of a commit, without the offsets and their `places` whose topics have gone since they were looked up. To be made under the coordinator's
@@ -84,8 +106,7 @@ mod tests {
     use super::*;
     use crate::broker::Server;
     use crate::broker::groups::OFFSETS_TOPIC;
-    use crate::group::Committed;
-    use crate::types::{Uuid, WallMs};
+    use crate::types::Uuid;
 
     #[tokio::test]
     async fn a_commit_that_has_waited_leaves_out_the_topic_before() {
@@ -95,19 +116,10 @@ mod tests {
         let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
         let table = node.partitions.table();
         let topic = table.topic(OFFSETS_TOPIC);
-        let offset = |topic_id| OffsetToCommit {
-            partition: partition_of(topic, 0).expect("is there"),
-            committed: Committed {
-                offset: 7,
-                leader_epoch: None,
-                metadata: "".into(),
-                committed_at: WallMs(0),
-                expires_at: None,
-                topic_id,
-            },
-        };
-        let present = topic.map(|topic| topic.id);
-        let offsets = vec![offset(Some(Uuid::from_random([1; 16]))), offset(present)];
+        let offset = to_commit(topic, 0, 7, -1, None).expect("is there");
+        let (mut before, present) = (offset.clone(), offset.committed.topic_id);
+        before.committed.topic_id = Some(Uuid::from_random([1; 16]));
+        let offsets = vec![before, offset];
         let commit =
             CommitOffsets { whom: whom("g", "", None, -1), knows_missing_groups: true, retention_ms: None, producer_id: None, offsets };
         let mut places = vec!["before", "present"];

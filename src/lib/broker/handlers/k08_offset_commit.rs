@@ -1,15 +1,13 @@
 //! Key 8, OffsetCommit: a group's offsets are kept.
 
 use crate::access::AclOperation;
-use crate::group::{CommitOffsets, Committed, OffsetToCommit, Reply};
-use crate::types::{LeaderEpoch, WallMs};
-use crate::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, RequestPartition, ResponsePartition, ResponseTopic};
+use crate::group::CommitOffsets;
+use crate::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic};
 use crate::wire::error::ErrorCode;
 
 use super::super::context::Context;
 use super::super::rights::On;
-use super::super::to_wire;
-use super::groups::{ask, commit_event, partition_of, whom};
+use super::groups::{commit_codes, commit_event, to_commit, whom};
 
 /// From here on topics come by id.
 const IDS_FROM: i16 = 10;
@@ -32,22 +30,13 @@ pub async fn handle(cx: &Context, version: i16, request: OffsetCommitRequest) ->
         let denied = group_denied.or_else(|| named.and_then(|name| cx.may(AclOperation::Read, On::Topic(name)).err()));
         let (topic, unknown) = denied.map_or((topic, unknown), |code| (None, code));
         let mut partitions = Vec::with_capacity(asked.partitions.len());
-        for (nth, partition) in asked.partitions.into_iter().enumerate() {
-            let RequestPartition { partition_index, committed_offset, committed_leader_epoch, committed_metadata } = partition;
-            partitions.push(ResponsePartition { partition_index, error_code: unknown.code() });
-            let Some(known) = partition_of(topic, partition_index) else { continue };
-            places.push((at, nth));
-            offsets.push(OffsetToCommit {
-                partition: known,
-                committed: Committed {
-                    offset: committed_offset,
-                    leader_epoch: LeaderEpoch::new(committed_leader_epoch),
-                    metadata: committed_metadata.unwrap_or_default().into(),
-                    committed_at: WallMs(0),
-                    expires_at: None,
-                    topic_id: topic.map(|topic| topic.id),
-                },
-            });
+        for (nth, partition) in asked.partitions.iter().enumerate() {
+            let (index, metadata) = (partition.partition_index, partition.committed_metadata.as_deref());
+            partitions.push(ResponsePartition { partition_index: index, error_code: unknown.code() });
+            if let Some(offset) = to_commit(topic, index, partition.committed_offset, partition.committed_leader_epoch, metadata) {
+                places.push((at, nth));
+                offsets.push(offset);
+            }
         }
         topics.push(ResponseTopic { name: asked.name, topic_id: asked.topic_id, partitions });
     }
@@ -59,11 +48,8 @@ pub async fn handle(cx: &Context, version: i16, request: OffsetCommitRequest) ->
             producer_id: None,
             offsets,
         };
-        let codes = match ask!(cx, &request.group_id, Commit, |ticket| commit_event(&cx.node, ticket, commit, &mut places)) {
-            Ok(Ok(answers)) => answers.into_iter().map(|answer| answer.map_or_else(to_wire::commit, |()| ErrorCode::None)).collect(),
-            Ok(Err(error)) => vec![to_wire::commit(error); places.len()],
-            Err(unavailable) => vec![to_wire::unavailable(unavailable); places.len()],
-        };
+        let reply = cx.node.ask_group(&request.group_id, |ticket| commit_event(&cx.node, ticket, commit, &mut places)).await;
+        let codes = commit_codes(reply).unwrap_or_else(|code| vec![code; places.len()]);
         for ((at, nth), code) in places.into_iter().zip(codes) {
             topics[at].partitions[nth].error_code = code.code();
         }

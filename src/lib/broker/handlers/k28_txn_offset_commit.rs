@@ -1,11 +1,8 @@
 //! Key 28, TxnOffsetCommit: offsets of a group that count when a producer's transaction is committed (KIP-98, KIP-447).
 
 use crate::access::AclOperation;
-use crate::group::{CommitOffsets, Committed, OffsetToCommit, Reply};
-use crate::types::{LeaderEpoch, WallMs};
-use crate::wire::api::k28_txn_offset_commit::{
-    RequestPartition, ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
-};
+use crate::group::{CommitOffsets, OffsetToCommit};
+use crate::wire::api::k28_txn_offset_commit::{ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
 
@@ -13,7 +10,7 @@ use super::super::context::Context;
 use super::super::rights::On;
 use super::super::to_wire;
 use super::super::txn::InTxn;
-use super::groups::{commit_event, partition_of, whom};
+use super::groups::{commit_codes, commit_event, to_commit, whom};
 
 /// First version whose clients take TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_VERSION: i16 = 4;
@@ -33,29 +30,17 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
         let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(asked.partitions.len());
         for (nth, partition) in asked.partitions.iter().enumerate() {
-            let RequestPartition { partition_index, committed_offset, committed_leader_epoch, committed_metadata } = partition;
-            partitions.push(ResponsePartition { partition_index: *partition_index, error_code: unknown });
-            let Some(known) = partition_of(topic, *partition_index) else { continue };
-            places.push((at, nth));
-            offsets.push(OffsetToCommit {
-                partition: known,
-                committed: Committed {
-                    offset: *committed_offset,
-                    leader_epoch: LeaderEpoch::new(*committed_leader_epoch),
-                    metadata: committed_metadata.as_deref().unwrap_or_default().into(),
-                    committed_at: WallMs(0),
-                    expires_at: None,
-                    topic_id: topic.map(|topic| topic.id),
-                },
-            });
+            let (index, metadata) = (partition.partition_index, partition.committed_metadata.as_deref());
+            partitions.push(ResponsePartition { partition_index: index, error_code: unknown });
+            if let Some(offset) = to_commit(topic, index, partition.committed_offset, partition.committed_leader_epoch, metadata) {
+                places.push((at, nth));
+                offsets.push(offset);
+            }
         }
         topics.push(ResponseTopic { name: asked.name.clone(), partitions });
     }
     if !offsets.is_empty() {
-        let codes = match stage(cx, version, &request, offsets, &mut places).await {
-            Ok(codes) => codes,
-            Err(code) => vec![code; places.len()],
-        };
+        let codes = stage(cx, version, &request, offsets, &mut places).await.unwrap_or_else(|code| vec![code; places.len()]);
         for ((at, nth), code) in places.into_iter().zip(codes) {
             topics[at].partitions[nth].error_code = code.code();
         }
@@ -84,12 +69,6 @@ async fn stage(
         producer_id: Some(by.id),
         offsets,
     };
-    match cx.node.ask_group_in_transaction(&request.group_id, (by, proof), |ticket| commit_event(&cx.node, ticket, commit, places)).await {
-        Ok(Reply::Commit(Ok(answers))) => {
-            Ok(answers.into_iter().map(|answer| answer.map_or_else(to_wire::commit, |()| ErrorCode::None)).collect())
-        }
-        Ok(Reply::Commit(Err(error))) => Err(to_wire::commit(error)),
-        Ok(other) => unreachable!("an event is answered in kind, not by {other:?}"),
-        Err(unavailable) => Err(to_wire::unavailable(unavailable)),
-    }
+    let event = |ticket| commit_event(&cx.node, ticket, commit, places);
+    commit_codes(cx.node.ask_group_in_transaction(&request.group_id, (by, proof), event).await)
 }
