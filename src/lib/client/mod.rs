@@ -306,26 +306,11 @@ impl Client {
         let mut late = None;
         let mut dials = Dials { client: self, left: self.anybody().into(), open: JoinSet::new() };
         while let Some((target, connected)) = dials.next().await {
-            let answered = match connected {
-                Ok(connection) => self.awaited(target.clone(), connection.call(request)).await,
-                Err(error) => Err(error),
-            };
-            match answered {
-                Err(ClientError::Connect { address, source }) => {
-                    if source.kind() == std::io::ErrorKind::TimedOut {
-                        lock(&self.shared.silent).insert(target);
-                    }
-                    tried.push(Tried { address, reason: source.to_string() });
-                }
+            match self.awaited(target, async { connected?.call(request).await }).await {
+                Err(ClientError::Connect { address, source }) => tried.push(Tried { address, reason: source.to_string() }),
                 Err(ClientError::Disconnected { address, reason, .. }) => tried.push(Tried { address, reason }),
-                Err(error @ ClientError::Timeout { .. }) => {
-                    lock(&self.shared.silent).insert(target);
-                    late = Some(error);
-                }
-                answered => {
-                    lock(&self.shared.silent).remove(&target);
-                    return answered;
-                }
+                Err(error @ ClientError::Timeout { .. }) => late = Some(error),
+                answered => return answered,
             }
         }
         tried.dedup();
@@ -354,9 +339,7 @@ impl Client {
             match answered {
                 Err(error) if error.is_retriable() => failed = if failed.is_connecting() { error } else { failed },
                 answered => {
-                    let mut silent = lock(&self.shared.silent);
-                    silent.extend(targets.iter().take_while(|before| *before != target).cloned());
-                    silent.remove(target);
+                    self.outran(target, &targets);
                     return answered;
                 }
             }
@@ -371,8 +354,7 @@ impl Client {
         let first = self.shared.first.load(Ordering::Relaxed).checked_rem(targets.len());
         targets.rotate_left(first.unwrap_or_default());
         targets.extend(self.shared.config.bootstrap_servers.iter().map(|seed| Target::Seed(with_port(seed))));
-        let silent = lock(&self.shared.silent);
-        targets.sort_by_key(|target| silent.contains(target));
+        self.sort_by_silence(&mut targets);
         targets
     }
 

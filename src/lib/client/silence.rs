@@ -20,10 +20,8 @@ struct Awaited<'c> {
 
 impl Drop for Awaited<'_> {
     fn drop(&mut self) {
-        match self.target.take().filter(|_| GIVEN_UP_MIN <= self.since.elapsed()) {
-            Some(Target::Broker(broker)) => self.client.fell_silent(broker),
-            Some(seed @ Target::Seed(_)) => _ = lock(&self.client.shared.silent).insert(seed),
-            None => (),
+        if let Some(target) = self.target.take().filter(|_| GIVEN_UP_MIN <= self.since.elapsed()) {
+            self.client.note_silence(target);
         }
     }
 }
@@ -31,8 +29,12 @@ impl Drop for Awaited<'_> {
 impl Client {
     /// A broker left a request without an answer: whoever asks anybody asks the others first, and what it coordinates is looked for anew.
     pub(crate) fn fell_silent(&self, broker: BrokerId) {
-        lock(&self.shared.silent).insert(Target::Broker(broker));
-        lock(&self.shared.coordinators).retain(|_, coordinator| *coordinator != broker);
+        self.note_silence(Target::Broker(broker));
+    }
+
+    fn note_silence(&self, target: Target) {
+        lock(&self.shared.coordinators).retain(|_, coordinator| Target::Broker(*coordinator) != target);
+        lock(&self.shared.silent).insert(target);
     }
 
     /// Whether it has, and has not answered since.
@@ -40,14 +42,31 @@ impl Client {
         lock(&self.shared.silent).contains(&Target::Broker(broker))
     }
 
-    /// What comes of a request to `target`, which has fallen silent if this is dropped after a long wait.
+    /// What comes of a request to `target`, which has fallen silent if that times out, or is dropped after a long wait.
     pub(super) async fn awaited<T>(&self, target: Target, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
-        let mut awaited = Awaited { client: self, target: Some(target), since: Instant::now() };
+        let mut awaited = Awaited { client: self, target: Some(target.clone()), since: Instant::now() };
         let outcome = request.await;
-        if let Some(target) = awaited.target.take().filter(|_| outcome.is_ok()) {
-            lock(&self.shared.silent).remove(&target);
+        awaited.target = None;
+        match &outcome {
+            Ok(_) => _ = lock(&self.shared.silent).remove(&target),
+            Err(ClientError::Timeout { .. }) => self.note_silence(target),
+            Err(ClientError::Connect { source, .. }) if source.kind() == std::io::ErrorKind::TimedOut => self.note_silence(target),
+            Err(_) => (),
         }
         outcome
+    }
+
+    /// `first` has answered before those that were asked ahead of it. They may only be slow, and go on coordinating.
+    pub(super) fn outran(&self, first: &Target, asked: &[Target]) {
+        let mut silent = lock(&self.shared.silent);
+        silent.extend(asked.iter().take_while(|before| *before != first).cloned());
+        silent.remove(first);
+    }
+
+    /// Puts the silent ones last.
+    pub(super) fn sort_by_silence(&self, targets: &mut [Target]) {
+        let silent = lock(&self.shared.silent);
+        targets.sort_by_key(|target| silent.contains(target));
     }
 }
 

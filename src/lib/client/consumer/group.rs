@@ -501,11 +501,14 @@ impl Group {
             let coordinator: BrokerId = self.client.coordinator(&self.group).await?;
             // Where the coordinator stands still, the next one has to be found before our session with that is over.
             let limit = self.client.config().request_timeout.min(self.board.config.session_timeout * 2 / 3);
-            let answered = self.client.connection(Target::Broker(coordinator), Lane::General).await?.call_within(&request, limit).await;
-            if let Err(ClientError::Timeout { .. }) = answered {
-                self.client.fell_silent(coordinator);
-            }
-            answered
+            let asked =
+                async { self.client.connection(Target::Broker(coordinator), Lane::General).await?.call_within(&request, limit).await };
+            self.client.awaited(Target::Broker(coordinator), asked).await.map_err(|error| match error {
+                ClientError::Timeout { what, after, .. } if after < self.client.config().request_timeout => {
+                    ClientError::Timeout { what, after, setting: "session.timeout.ms" }
+                }
+                error => error,
+            })
         };
         let response = answered.await.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
         self.check(response.error_code)
