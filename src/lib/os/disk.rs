@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 
-use super::durable::{is_out_of_files, replace_file, sync_folder};
+use super::durable::{is_out_of_files, replace, sync_folder};
 use super::make_private;
 
 /// Files by name in one folder. What was written is safe after `sync`, or after `replace`; a crash may lose or tear all the rest.
@@ -22,7 +22,8 @@ pub trait Disk {
     fn truncate(&mut self, name: &str, bytes_len: u64) -> io::Result<()>;
     /// Brings what was appended and cut to the disk, and the file's name if it is new.
     fn sync(&mut self, name: &str) -> io::Result<()>;
-    /// Replaces a file in one step, durably: after a crash it holds the old bytes or the new ones, after this call the new ones.
+    /// Replaces a file in one step, durably: after a crash it holds the old bytes or the new ones, after this call the new ones. Where it
+    /// fails for lack of room, nothing has changed.
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()>;
 }
 
@@ -115,9 +116,15 @@ impl Disk for FolderDisk {
     }
 
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        // The open file is the old one, whatever becomes of the new one.
-        self.open.remove(name);
-        patiently(|| replace_file(&self.folder.join(name), bytes))
+        patiently(|| replace(&self.folder.join(name), bytes, true))?;
+        let is_appended_to = self.open.remove(name).is_some();
+        // Whatever the reason is, it is too late to say that nothing has changed.
+        patiently(|| sync_folder(&self.folder)).map_err(io::Error::other)?;
+        if is_appended_to {
+            // The old file's room has just been given back, and may not be there for the next append.
+            let _ = self.file(name).and_then(|open| allocate_ahead(&open.file));
+        }
+        Ok(())
     }
 }
 
@@ -145,7 +152,9 @@ mod tests {
         disk.append("a", b"x").expect("writes");
         assert_eq!(disk.read("a").expect("reads").as_deref(), Some(&b"onetx"[..]));
         disk.replace("a", b"new").expect("writes");
+        let made = std::os::unix::fs::MetadataExt::blocks(&fs::metadata(inner.join("a")).expect("is there"));
         disk.append("a", b"er").expect("writes");
+        assert_eq!(made, std::os::unix::fs::MetadataExt::blocks(&fs::metadata(inner.join("a")).expect("is there")), "it had its room");
         disk.sync("a").expect("syncs");
         drop(disk);
         let mut disk = FolderDisk::open(&inner).expect("opens");

@@ -37,17 +37,16 @@ pub fn even_if_full(put: fn(&Path, &[u8]) -> io::Result<()>, path: &Path, conten
     file.sync_data()
 }
 
-fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
+/// [`replace_file`] without the folder's sync. Where it fails, nothing has changed.
+pub(super) fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");
     let mut file = File::create(&name)?;
-    file.write_all(content)?;
-    if sync {
-        file.sync_all()?;
-    }
+    let written = file.write_all(content).and_then(|()| if sync { file.sync_all() } else { Ok(()) });
     // A folder that Windows shares may rename no open file.
     drop(file);
-    fs::rename(&name, path)
+    // What has fitted would keep the last room of a full disk.
+    written.and_then(|()| fs::rename(&name, path)).inspect_err(|_| drop(fs::remove_file(&name)))
 }
 
 /// Whether something was not written because the disk, or the user's share of it, is full.
@@ -200,6 +199,10 @@ mod tests {
         let path = folder.path().join("a");
         replace_file(&path, b"one").expect("writes");
         replace_file(&path, b"two").expect("writes");
+        assert_eq!(fs::read(&path).expect("reads"), b"two");
+        assert_eq!(fs::read_dir(folder.path()).expect("lists").count(), 1);
+        std::os::unix::fs::symlink("/dev/full", folder.path().join("a.tmp")).expect("links");
+        assert!(replace_file(&path, b"three").is_err_and(|error| is_out_of_room(&error)));
         assert_eq!(fs::read(&path).expect("reads"), b"two");
         assert_eq!(fs::read_dir(folder.path()).expect("lists").count(), 1);
     }

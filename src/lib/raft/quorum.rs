@@ -408,7 +408,7 @@ impl<D: Disk> Quorum<D> {
         let first_kept = self.members.range(..=index).next_back().map_or(index, |(at, _)| *at);
         self.members = self.members.split_off(&first_kept);
         let compacted = self.node.store().compacted(snapshot, limits::RAFT_ENTRIES_KEPT_BYTES_MAX);
-        self.wal.replace(&compacted)?;
+        self.wal.compact(&compacted)?;
         self.node.mut_store().replace(compacted);
         Ok(())
     }

@@ -20,7 +20,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 
 use super::RaftError;
 use super::message::{self, WireEntry, WireHardState, WireSnapshot};
-use crate::os::Disk;
+use crate::os::{Disk, is_out_of_room};
 use crate::wire::codec::message;
 
 /// The name of the log file.
@@ -190,6 +190,18 @@ impl<D: Disk> Wal<D> {
         Ok(())
     }
 
+    /// [`Wal::replace`] by what says the same in fewer bytes. A full disk does without: the old log has all of it and is appended to as before,
+    /// for it takes entries to delete a topic. The next try comes when it has grown as much again.
+    pub fn compact(&mut self, kept: &Kept) -> Result<(), RaftError> {
+        match self.replace(kept) {
+            Err(RaftError::Io { error }) if is_out_of_room(&error) => {
+                (self.poisoned, self.whole_len) = (false, self.bytes_len);
+                Ok(())
+            }
+            replaced => replaced,
+        }
+    }
+
     /// Whether the log file has no frame.
     pub fn is_empty(&self) -> bool {
         self.bytes_len == 0
@@ -200,7 +212,7 @@ impl<D: Disk> Wal<D> {
         if self.poisoned { Err(RaftError::Poisoned) } else { Ok(()) }
     }
 
-    /// How much the log file has grown since it was last written whole, or was opened.
+    /// How much the log file has grown since it was opened, or last to be written whole.
     pub fn grown_len(&self) -> u64 {
         self.bytes_len - self.whole_len
     }

@@ -142,6 +142,25 @@ fn a_failed_sync_is_the_end() {
 }
 
 #[test]
+fn a_snapshot_that_finds_no_room_is_done_without() {
+    for file in [SNAPSHOT_FILE, LOG] {
+        let mut world = three();
+        // Too long to stay in memory below a snapshot.
+        world.quorum(1).propose(vec![0; limits::RAFT_ENTRIES_KEPT_BYTES_MAX]).expect("leads");
+        world.drain(1);
+        world.nodes[&1].disk.0.borrow_mut().faults.lacks_room_for = Some(file);
+        world.compact(1);
+        assert_eq!(world.quorum(1).log_grown_bytes(), 0, "it would be tried again and again");
+        assert!(world.propose(1));
+        world.drain(1);
+        assert_eq!(entries(&world).expect("opens").len(), if file == LOG { 1 } else { 5 });
+        world.nodes[&1].disk.0.borrow_mut().faults = Faults::default();
+        world.compact(1);
+        assert_eq!(entries(&world).expect("opens").len(), 0);
+    }
+}
+
+#[test]
 fn nothing_is_said_before_it_is_safe() {
     // A disk that lies about syncs makes two leaders of one term, or changes what was committed: the others' checks see it.
     let found = (0..200).any(|seed| {

@@ -21,6 +21,8 @@ pub fn id(node: i32) -> BrokerId {
 pub struct Faults {
     pub sync_fails: bool,
     pub append_fails: bool,
+    /// There is no room to write that file anew.
+    pub lacks_room_for: Option<&'static str>,
     /// Says that it synced, and did not.
     pub sync_lies: bool,
 }
@@ -97,7 +99,7 @@ impl Disk for TestDisk {
 
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let mut files = self.0.borrow_mut();
-        if files.faults.append_fails {
+        if files.faults.append_fails || files.faults.lacks_room_for == Some(name) {
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
         files.seen.insert(name.to_owned(), bytes.to_vec());
