@@ -2,9 +2,10 @@
 //! Owns the socket and what is in flight on it; must never know which broker leads what, nor try anything twice.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -60,17 +61,35 @@ pub struct Connection {
     offer: Offer,
     /// Where the login does not last.
     session: Option<Session>,
-    tasks: [AbortHandle; 2],
+    task: AbortHandle,
 }
 
 #[derive(Debug)]
 struct Shared {
     waiting: Mutex<BTreeMap<i32, oneshot::Sender<Bytes>>>,
-    ended: OnceLock<String>,
+    ended: OnceLock<End>,
+    /// Something was written that gets no answer: it counts as sent, and nobody knows whether it has arrived.
+    has_posted: AtomicBool,
     /// The last bytes that came, and the time that the broker wanted to be left alone after them.
     heard: Pulse,
     /// The last bytes that left.
     wrote: Pulse,
+}
+
+/// How a connection ended.
+#[derive(Debug)]
+struct End {
+    reason: String,
+    /// Requests were without their answers.
+    gives_up: bool,
+}
+
+/// A socket, plain or under TLS, for as long as it is talked over.
+struct Line<S> {
+    socket: S,
+    /// Has the system drop what it still holds when the socket is closed.
+    withdraw: fn(&S) -> io::Result<()>,
+    shared: Arc<Shared>,
 }
 
 /// When something happened for the last time, in milliseconds since the connection began.
@@ -117,7 +136,13 @@ impl Pulse {
 
 impl Shared {
     fn new() -> Arc<Shared> {
-        Arc::new(Shared { waiting: Mutex::default(), ended: OnceLock::new(), heard: Pulse::new(), wrote: Pulse::new() })
+        Arc::new(Shared {
+            waiting: Mutex::default(),
+            ended: OnceLock::new(),
+            has_posted: AtomicBool::new(false),
+            heard: Pulse::new(),
+            wrote: Pulse::new(),
+        })
     }
 
     fn waiting(&self) -> MutexGuard<'_, BTreeMap<i32, oneshot::Sender<Bytes>>> {
@@ -132,8 +157,40 @@ impl Shared {
 
     /// Marks the connection as ended and lets every waiter know, by dropping its sender.
     fn end(&self, reason: String) {
-        let _ = self.ended.set(reason);
-        self.waiting().clear();
+        let mut waiting = self.waiting();
+        let _ = self.ended.set(End { reason, gives_up: !waiting.is_empty() });
+        waiting.clear();
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Line<S> {
+    /// Begins to write and to read, until either fails.
+    fn converse(mut self, mut inbox: mpsc::Receiver<Outgoing>) -> AbortHandle {
+        let talk = async move {
+            let Line { socket, shared, .. } = &mut self;
+            let (reading, writing) = tokio::io::split(socket);
+            let error = tokio::select! {
+                Err(error) = read_all(reading, shared) => error,
+                Err(error) = write_all(writing, &mut inbox, shared) => error,
+            };
+            let is_closed = error.kind() == io::ErrorKind::UnexpectedEof;
+            shared.end(if is_closed { "the broker closed the connection".to_owned() } else { error.to_string() });
+        };
+        tokio::spawn(talk).abort_handle()
+    }
+}
+
+impl<S> Drop for Line<S> {
+    /// After an ordinary close the system goes on sending for minutes. On a line that lost packets, a commit or a deletion that was given up
+    /// would arrive behind what its caller has done since.
+    fn drop(&mut self) {
+        // The writer may have taken another request since the connection was closed.
+        let has_left_over = !self.shared.waiting().is_empty();
+        self.shared.end("closed".to_owned());
+        let gives_up = has_left_over || self.shared.ended.get().is_some_and(|end| end.gives_up);
+        if gives_up && !self.shared.has_posted.load(Ordering::Relaxed) {
+            let _ = (self.withdraw)(&self.socket);
+        }
     }
 }
 
@@ -167,20 +224,15 @@ impl Connection {
         tune(&stream, &config).map_err(refused)?;
         let shared = Shared::new();
         let (outgoing, inbox) = mpsc::channel(limits::REQUESTS_QUEUED_MAX);
-        let tasks = match config.security.tls {
-            false => {
-                let (reading, writing) = stream.into_split();
-                converse(reading, writing, inbox, &shared)
+        let task = match config.security.tls {
+            false => Line { socket: stream, withdraw: TcpStream::set_zero_linger, shared: Arc::clone(&shared) }.converse(inbox),
+            true => {
+                let secured = tokio::time::timeout(config.connect_timeout, security::secure(stream, &address, &config.security)).await;
+                let socket = secured.unwrap_or_else(|_| Err(silent("no TLS", config.connect_timeout))).map_err(refused)?;
+                Line { socket, withdraw: |socket| socket.get_ref().0.set_zero_linger(), shared: Arc::clone(&shared) }.converse(inbox)
             }
-            true => match tokio::time::timeout(config.connect_timeout, security::secure(stream, &address, &config.security)).await {
-                Ok(secured) => {
-                    let (reading, writing) = tokio::io::split(secured.map_err(refused)?);
-                    converse(reading, writing, inbox, &shared)
-                }
-                Err(_) => return Err(refused(silent("no TLS", config.connect_timeout))),
-            },
         };
-        let mut connection = Connection::over(&address, &config, outgoing, shared, tasks);
+        let mut connection = Connection::over(&address, &config, outgoing, shared, task);
         connection.offer = match tokio::time::timeout(config.connect_timeout, connection.negotiate()).await {
             Ok(Err(error)) if !matches!(error, ClientError::Timeout { .. }) => return Err(error),
             Ok(Ok(offer)) => offer,
@@ -189,13 +241,7 @@ impl Connection {
         Ok(connection)
     }
 
-    fn over(
-        address: &str,
-        config: &ClientConfig,
-        outgoing: mpsc::Sender<Outgoing>,
-        shared: Arc<Shared>,
-        tasks: [AbortHandle; 2],
-    ) -> Connection {
+    fn over(address: &str, config: &ClientConfig, outgoing: mpsc::Sender<Outgoing>, shared: Arc<Shared>, task: AbortHandle) -> Connection {
         Connection {
             address: address.into(),
             client_id: config.client_id.clone(),
@@ -205,7 +251,7 @@ impl Connection {
             shared,
             offer: Offer::default(),
             session: None,
-            tasks,
+            task,
         }
     }
 
@@ -261,7 +307,7 @@ impl Connection {
 
     /// Why it ended, if it did.
     pub fn ended(&self) -> Option<&str> {
-        self.shared.ended.get().map(String::as_str)
+        self.shared.ended.get().map(|end| end.reason.as_str())
     }
 
     /// The newest version that both sides have, at most `cap`.
@@ -411,9 +457,7 @@ impl Connection {
     /// Closes the socket; everything in flight fails.
     pub fn close(&self, reason: &str) {
         self.shared.end(reason.to_owned());
-        for task in &self.tasks {
-            task.abort();
-        }
+        self.task.abort();
     }
 }
 
@@ -461,39 +505,23 @@ fn silent(what: &str, within: Duration) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("{what} within {} ms", within.as_millis()))
 }
 
-/// Begins to write and to read.
-fn converse<R, W>(reading: R, writing: W, inbox: mpsc::Receiver<Outgoing>, shared: &Arc<Shared>) -> [AbortHandle; 2]
-where
-    R: AsyncRead + Unpin + Send + 'static,
-    W: AsyncWrite + Unpin + Send + 'static,
-{
-    let writer = tokio::spawn(write_all(writing, inbox, Arc::clone(shared))).abort_handle();
-    [writer, tokio::spawn(read_all(reading, Arc::clone(shared))).abort_handle()]
-}
-
-async fn write_all(mut socket: impl AsyncWrite + Unpin, mut inbox: mpsc::Receiver<Outgoing>, shared: Arc<Shared>) {
+async fn write_all(mut socket: impl AsyncWrite + Unpin, inbox: &mut mpsc::Receiver<Outgoing>, shared: &Shared) -> io::Result<()> {
     while let Some(Outgoing { correlation, parts, answer, is_answered, written }) = inbox.recv().await {
         let mut unanswered = None;
         if is_answered {
             shared.waiting().insert(correlation, answer);
         } else {
+            shared.has_posted.store(true, Ordering::Relaxed);
             unanswered = Some(answer);
         }
-        if let Err(error) = write_parts(&mut socket, &parts, &shared.wrote).await {
-            shared.end(error.to_string());
-            return;
-        }
+        write_parts(&mut socket, &parts, &shared.wrote).await?;
         let _ = written.set(Instant::now());
         if let Some(answer) = unanswered {
             // Whoever gave up waiting does not mind.
             drop(answer.send(Bytes::new()));
         }
-        // Race: the reader may have ended the connection between the insert above and here, and cleared `waiting` before it.
-        if shared.ended.get().is_some() {
-            shared.waiting().clear();
-            return;
-        }
     }
+    Ok(())
 }
 
 async fn write_parts(socket: &mut (impl AsyncWrite + Unpin), parts: &[Bytes], wrote: &Pulse) -> io::Result<()> {
@@ -511,27 +539,18 @@ async fn write_parts(socket: &mut (impl AsyncWrite + Unpin), parts: &[Bytes], wr
     socket.flush().await
 }
 
-async fn read_all(socket: impl AsyncRead + Unpin, shared: Arc<Shared>) {
+async fn read_all(socket: impl AsyncRead + Unpin, shared: &Shared) -> io::Result<Infallible> {
     let mut input = BufReader::with_capacity(16 << 10, socket);
     // What speaks something else is found out by the first answer, which is a short one.
     let mut bytes_max = limits::VERSIONS_ANSWER_BYTES_MAX;
     loop {
-        match read_frame(&mut input, bytes_max, &shared.heard).await {
-            Ok(frame) => {
-                bytes_max = limits::ANSWER_BYTES_MAX;
-                let correlation = i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
-                let waiter = shared.waiting().remove(&correlation);
-                match waiter {
-                    // Whoever gave up waiting does not mind.
-                    Some(waiter) => drop(waiter.send(frame)),
-                    None => return shared.end(format!("an answer with correlation id {correlation}, which nobody asked for")),
-                }
-            }
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return shared.end("the broker closed the connection".to_owned());
-            }
-            Err(error) => return shared.end(error.to_string()),
-        }
+        let frame = read_frame(&mut input, bytes_max, &shared.heard).await?;
+        bytes_max = limits::ANSWER_BYTES_MAX;
+        let correlation = i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
+        let unasked = || io::Error::other(format!("an answer with correlation id {correlation}, which nobody asked for"));
+        let waiter = shared.waiting().remove(&correlation).ok_or_else(unasked)?;
+        // Whoever gave up waiting does not mind.
+        drop(waiter.send(frame));
     }
 }
 
@@ -585,14 +604,38 @@ mod tests {
     /// A connection, and the broker's end of it. What it does not read stays on the way beyond some bytes.
     fn connected(bytes_on_the_way: usize) -> (Connection, DuplexStream) {
         let (ours, theirs) = tokio::io::duplex(bytes_on_the_way);
+        (over(ours, |_| Ok(())), theirs)
+    }
+
+    fn over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(socket: S, withdraw: fn(&S) -> io::Result<()>) -> Connection {
         let (outgoing, inbox) = mpsc::channel(limits::REQUESTS_QUEUED_MAX);
         let shared = Shared::new();
-        let (reading, writing) = tokio::io::split(ours);
-        let tasks = converse(reading, writing, inbox, &shared);
+        let task = Line { socket, withdraw, shared: Arc::clone(&shared) }.converse(inbox);
         let config = ClientConfig { request_timeout: LIMIT, ..ClientConfig::default() };
-        let mut connection = Connection::over("h:1", &config, outgoing, shared, tasks);
+        let mut connection = Connection::over("h:1", &config, outgoing, shared, task);
         connection.offer.ranges = [(ApiKey::Heartbeat, ApiKey::Heartbeat.versions())].into();
-        (connection, theirs)
+        connection
+    }
+
+    #[tokio::test]
+    async fn what_was_given_up_does_not_leave_later_and_what_counts_as_sent_does() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("binds");
+        let request = HeartbeatRequest::default();
+        for (posts, asks, is_reset) in [(false, true, true), (true, true, false), (false, false, false)] {
+            let stream = TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
+            let (connection, (mut broker, _)) = (over(stream, TcpStream::set_zero_linger), listener.accept().await.expect("accepts"));
+            if posts {
+                connection.send_unanswered(i16::MAX, &request, Vec::new()).await.expect("leaves");
+            }
+            if asks {
+                let pending = connection.submit(i16::MAX, &request, Vec::new()).await.expect("is taken");
+                broker.readable().await.expect("comes");
+                assert!(connection.answer_within(pending, Duration::ZERO).await.is_err());
+            }
+            drop(connection);
+            let end = broker.read_to_end(&mut Vec::new()).await.err().map(|error| error.kind());
+            assert_eq!(end, is_reset.then_some(io::ErrorKind::ConnectionReset), "{posts}, {asks}");
+        }
     }
 
     /// An answer to the request with that number.
