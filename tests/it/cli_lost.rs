@@ -520,3 +520,23 @@ fn a_target_that_another_has_made_just_before_gets_the_partitions_and_settings()
     check(&to.node, &["consume", "t", "-p", "1", "-e"], "a\n");
     check(&to.node, &["topic", "config", "get", "t", "segment.ms", "--no-headers"], "segment.ms\t7000\ttopic\n");
 }
+
+/// As after an unclean election between two runs.
+#[test]
+fn a_copy_does_not_go_on_behind_what_its_target_has_lost() {
+    let watched = Watched::start();
+    let copy = "topic copy t c --txn id";
+    ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
+    // The second has nothing to copy, and must not forget what the first knew.
+    (0..2).for_each(|_| assert_eq!(through(&watched, copy, b"").0, Some(0)));
+    watched.answers_some(|asked: ListOffsetsRequest| {
+        let partitions = vec![k02::ResponsePartition { offset: 1, ..<_>::default() }];
+        let topics = vec![k02::ResponseTopic { name: "c".to_owned(), partitions }];
+        (asked.topics[0].name == "c").then(|| ListOffsetsResponse { topics, ..<_>::default() })
+    });
+    let output = klog(&watched.node, &copy.split(' ').collect::<Vec<_>>(), b"");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("c-0 went up to offset 3") && said.contains("id -t t:0 --to"), "{said}");
+    ok(&watched.node, &["group", "reset", "id", "-t", "t:0", "--to", "1", "-y"], b"");
+    ok(&watched.node, &copy.split(' ').collect::<Vec<_>>(), b"");
+}

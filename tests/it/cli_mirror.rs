@@ -32,7 +32,7 @@ impl Follower {
         follower
     }
 
-    fn of(command: &mut Command) -> Follower {
+    pub fn of(command: &mut Command) -> Follower {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let (lines, (tell, told)) = (BufReader::new(child.stderr.take().unwrap()).lines(), mpsc::channel());
         std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| tell.send(line)));

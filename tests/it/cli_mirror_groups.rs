@@ -1,5 +1,7 @@
 //! The positions that `klog mirror` keeps and moves, where others write and commit too. Through the real binary, between two real nodes.
 
+use std::process::Command;
+
 use klog::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic};
 use klog::wire::error::ErrorCode;
 
@@ -72,4 +74,47 @@ fn records_go_on_while_the_source_takes_no_positions() {
     follower.says("has not noted where the mirror is");
     ok(&from.node, &["produce", "t"], b"2\n");
     has("1\n2\n");
+}
+
+/// As those of readers that choose their partitions themselves.
+#[test]
+fn positions_of_a_group_that_never_had_members_are_left_alone() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    ok(&from, &["group", "reset", "app", "-t", "t", "--to", "1", "-y"], b"");
+    for words in [&["mirror", from.address(), to.address(), "--name", "app"][..], &["topic", "copy", "t", "c", "--txn", "app"]] {
+        let output = klog(&from, words, b"");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("would move the positions of the consumer group"), "{output:?}");
+    }
+}
+
+#[test]
+fn a_position_that_was_moved_by_hand_holds_for_the_same_target_alone() {
+    let (from, to) = (Node::start(), Node::start());
+    let mirror = ["mirror", from.address(), to.address(), "--name", "m"];
+    ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
+    ok(&from, &mirror, b"");
+    let back = || ok(&from, &["group", "reset", "m", "--to", "-1", "-y"], b"");
+    // A move that is undone loses nothing of the way.
+    for (group, place) in [("m", "earliest"), ("m", "3"), ("g", "1")] {
+        ok(&from, &["group", "reset", group, "-t", "t", "--to", place, "-y"], b"");
+    }
+    ok(&from, &[&mirror[..], &["--groups", "g"]].concat(), b"");
+    check(&to, &["group", "export", "g"], "t,0,1\n");
+    back();
+    ok(&from, &mirror, b"");
+    check(&to, &["consume", "t", "-e"], "1\n2\n3\n3\n");
+    back();
+    ok(&to, &["topic", "delete", "t", "-y"], b"");
+    ok(&to, &["topic", "create", "t"], b"");
+    ok(&from, &mirror, b"");
+    check(&to, &["consume", "t", "-e"], &lines(1..=3));
+}
+
+#[test]
+fn who_follows_for_a_script_tells_at_once_what_is_refused() {
+    let (from, to) = (Node::start(), Node::start());
+    ok(&from, &["topic", "create", "x.y", "t"], b"");
+    ok(&to, &["topic", "create", "x_y"], b"");
+    Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), to.address(), "--follow", "--json"])).says("x_y");
 }

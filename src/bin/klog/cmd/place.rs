@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use klog::client::{Admin, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use klog::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
-use tokio::time::timeout;
 
-use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::Session;
 use crate::text::offsets::Edge;
@@ -164,29 +162,6 @@ pub fn tell_skipped(talk: Talk, tp: &TopicPartition, skipped: Range<Offset>, end
     if first < behind {
         talk.warn(format!("{tp}: offset {first} was trimmed away before it was read: all before {behind} is left out"));
     }
-}
-
-/// Fails where a group that is to hold a copy's positions has had members, or has a position whose metadata show that it `is_foreign`: each would go
-/// on where the other is. Where its coordinator does not say it soon, the copy meets that by itself.
-pub fn refuse_group_of_others(
-    session: &Session,
-    group: &str,
-    flag: &str,
-    is_foreign: impl Fn(&TopicPartition, &str) -> bool,
-) -> Result<(), Failure> {
-    let (admin, groups) = (session.client.admin(), [group.to_owned()]);
-    let (described, positions) = session.wait(async {
-        tokio::join!(timeout(ASIDE_MAX, admin.describe_groups(&groups)), timeout(ASIDE_MAX, admin.group_offsets(group, None)))
-    });
-    let whose = if described.iter().flatten().flatten().any(|(_, info)| info.as_ref().is_ok_and(|info| !info.protocol_type.is_empty())) {
-        "the consumer group"
-    } else if positions.iter().flatten().flatten().any(|(tp, at)| is_foreign(tp, &at.metadata)) {
-        "the copy or mirror"
-    } else {
-        return Ok(());
-    };
-    let failure = Failure::failed("group_in_use", format!("{flag} {group} would move the positions of {whose} of that name"));
-    Err(failure.hint("the copy keeps its own in a group, and needs a name that no reader has"))
 }
 
 /// The offset of a place within a partition that reaches from `start` to `end`; `None` for what only a broker or a group knows.

@@ -9,7 +9,7 @@ use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
 use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::is_note_of_copy;
+use crate::cmd::relay::note::{self, Keeper, NOTES_KEPT_FOR};
 use crate::exit::Failure;
 use crate::flags::{parse_partitions, text, texts};
 use crate::output::Talk;
@@ -96,12 +96,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     };
     let position = |tp, to| {
         let position = taken.get(tp).filter(|at| at.offset == to).cloned().unwrap_or_else(|| CommittedOffset::at(to));
-        // Without its note, a copy would not know the position for its own.
-        let note = committed.get(tp).map(|was| &was.metadata).filter(|note| is_note_of_copy(note));
-        CommittedOffset { metadata: note.cloned().unwrap_or(position.metadata), ..position }
+        // A mirror's epoch is part of its note.
+        let stays = |was: &&CommittedOffset| **was == position && Keeper::of(&was.metadata) == Some(Keeper::Mirror);
+        let note = committed.get(tp).filter(|was| !stays(was)).and_then(|was| note::moved(&was.metadata));
+        CommittedOffset { metadata: note.unwrap_or(position.metadata), ..position }
     };
     let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
-    for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, None))? {
+    let kept_for = offsets.iter().all(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
+    for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, kept_for))? {
         match (outcome, plan.get(&tp)) {
             (Ok(()), Some(to)) => report.add(row(&tp, *to), object(&tp, *to)),
             (Ok(()), None) => {}

@@ -21,8 +21,9 @@ use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::place::{self, Ends};
+use super::relay::note::{Keeper, NOTE_BYTES_MAX, NOTES_KEPT_FOR};
 use super::relay::trail::Trail;
-use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, is_note_of_copy, refuse_without_acks, target_lost};
+use super::relay::{PROPERTIES, Pumped, Relay, Route, TARGET_CUT, TARGET_LOST, refuse_group_of_others, refuse_without_acks, target_lost};
 use super::topic;
 use crate::advice::word;
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -36,11 +37,6 @@ use crate::signals::Stop;
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
 /// How long the records of who follows wait for such a commit.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
-/// A broker takes 4096 bytes of metadata unless it was told otherwise (`offset.metadata.max.bytes`).
-const METADATA_BYTES_MAX: usize = 4000;
-/// Otherwise brokers forget after a week what a group without members committed (`offsets.retention.minutes`), and the next run would copy
-/// everything again.
-const NOTES_KEPT_FOR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// What the names of the groups begin with that hold positions of mirrors, unless they are named otherwise.
 const GROUP: &str = "klog-mirror";
 /// How often who follows begins anew for one record that the target's settings refuse: its leader may hear of new ones a moment later.
@@ -73,8 +69,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if open {
         topic::tell_unfound(&source, &patterns(&texts(matches, "topic"))?, matches.get_flag("follow"), talk)?;
     }
-    let is_of_copy = |tp: &TopicPartition, note: &str| is_note_of_copy(note) && topics.iter().any(|topic| topic.name == tp.topic);
-    text(matches, "name").map_or(Ok(()), |name| place::refuse_group_of_others(&from, name, "--name", is_of_copy))?;
+    let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
+    let is_own = |note: &str| Keeper::of(note) == Some(Keeper::Mirror);
+    text(matches, "name").map_or(Ok(()), |name| refuse_group_of_others(&from, ("--name", name), reads, is_own))?;
     // Positions say how far one target is: another one has records of its own, or none.
     let name = || target.id.as_ref().map_or_else(|| GROUP.to_owned(), |id| format!("{GROUP}-{id}"));
     let mirror = Mirror {
@@ -210,6 +207,9 @@ impl Mirror {
             let failure = place.insert(why);
             if !self.talk.json {
                 output::failure(failure);
+            } else if self.follows {
+                // The object that has it comes at the end, which may be months away.
+                self.talk.warn(&failure.message);
             }
         }
     }
@@ -301,6 +301,8 @@ impl Mirror {
     fn noted(&self, tps: &[TopicPartition], from: &Cluster, target: &mut Ends) -> anyhow::Result<Settled> {
         let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
         let mut noted: Settled = committed.into_iter().map(|(tp, at)| (tp, (at.offset, Trail::decode(&at.metadata)))).collect();
+        // Somebody may have moved them back.
+        noted.values_mut().for_each(|(at, trail)| trail.rewind(*at));
         let to = self.to.client.cluster();
         noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic) && !to.is_remade(&tp.topic, trail.target));
         // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
@@ -561,7 +563,7 @@ impl Mirror {
     /// The same for who does it beside other commits.
     async fn commit_together(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
         let offset = |(tp, (at, trail)): (&TopicPartition, &(Offset, Trail))| {
-            (tp.clone(), CommittedOffset { metadata: trail.encode(METADATA_BYTES_MAX), ..CommittedOffset::at(*at) })
+            (tp.clone(), CommittedOffset { metadata: trail.encode(NOTE_BYTES_MAX), ..CommittedOffset::at(*at) })
         };
         let offsets: Vec<(TopicPartition, CommittedOffset)> = settled.iter().map(offset).collect();
         let mut gone = BTreeSet::new();

@@ -3,6 +3,8 @@
 //! `Consumer (one cluster) → TopicWriter (another) → Ledger (what was stored where)`. The first record that cannot be stored ends it:
 //! what came before is stored, and nothing after it was skipped.
 
+mod group;
+pub mod note;
 mod retention;
 mod stall;
 pub mod trail;
@@ -23,6 +25,8 @@ use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::{LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
+pub use group::refuse_group_of_others;
+use note::CopyNote;
 use retention::Retention;
 use stall::Stall;
 use trail::Trail;
@@ -47,8 +51,6 @@ pub const PROPERTIES: Own<'static> = Own {
         ("fetch.min.bytes", "1"),
     ],
 };
-/// What stands between a [`target_note`] and the id of the source, where brokers have ids.
-pub const SOURCE_NOTE: &str = " from ";
 /// The code of a failure for a target that was deleted.
 pub const TARGET_LOST: &str = "topic_remade";
 /// The code of a failure for a target that has lost some of its records.
@@ -482,12 +484,11 @@ impl<'a> Relay<'a> {
         drop(ledger);
         if let Some(group) = &self.positions {
             // Each position says for which target it holds, and of which source: that may be made again before it is committed.
-            let target = |tp: &TopicPartition| {
-                self.writers.get(&tp.topic).map(|(_, route)| target_note(&route.to, self.target(&tp.topic))).unwrap_or_default()
-            };
-            let committed = |tp, offset, trail: &Trail| {
-                let source = trail.topic.map(|id| format!("{SOURCE_NOTE}{id}")).unwrap_or_default();
-                CommittedOffset { offset, epoch: trail.epoch, metadata: target(tp) + &source }
+            let committed = |tp: &TopicPartition, offset, trail: &Trail| {
+                let end_min = Some(trail.end_min()).filter(|end| Offset::ZERO < *end);
+                let note = |(_, route): &(_, Route)| CopyNote { to: route.to.clone(), target: trail.target, source: trail.topic, end_min };
+                let metadata = self.writers.get(&tp.topic).map(|writer| note(writer).to_string()).unwrap_or_default();
+                CommittedOffset { offset, epoch: trail.epoch, metadata }
             };
             let offsets: Vec<_> = settled.iter().map(|(tp, (at, trail))| (tp.clone(), committed(tp, *at, trail))).collect();
             self.to.wait(async {
@@ -550,19 +551,14 @@ pub fn refuse_without_acks(to: &Session) -> Result<(), Failure> {
     Err(Failure::usage("without acks the target does not say where records are, nor whether it has them").hint("leave -X acks=0 out"))
 }
 
-/// What a position that is committed in a transaction says of its target: the name, and which of all topics that had it.
-pub fn target_note(topic: &TopicName, id: Option<TopicId>) -> String {
-    id.map_or_else(|| topic.to_string(), |id| format!("{topic} {id}"))
-}
-
-/// Whether the metadata of a position are a [`target_note`] and the id of a source.
-pub fn is_note_of_copy(metadata: &str) -> bool {
-    metadata.split_once(SOURCE_NOTE).is_some_and(|(target, source)| target.split(' ').count() <= 2 && TopicId::parse(source).is_some())
-}
-
 /// What a run fails with that has lost its target.
 pub fn target_lost(topic: &TopicName) -> Failure {
     Failure::failed(TARGET_LOST, format!("the target '{topic}' was deleted meanwhile: one that is made again lacks what came before"))
+}
+
+/// What a run fails with whose target ends before what it had stored.
+pub fn target_cut(tp: &TopicPartition, end_min: Offset) -> Failure {
+    Failure::failed(TARGET_CUT, format!("{tp} went up to offset {end_min} in the target, and has lost records since"))
 }
 
 /// What a run in transactions fails with that would have to read again what is copied.
@@ -625,9 +621,7 @@ impl Ledger {
             // A batch that was sent again may be answered after those behind it.
             if target < trail.end_min() && trail.source_end() <= Some(source) {
                 self.cut.insert(tp.clone());
-                let message =
-                    format!("{} went up to offset {} in the target, and has lost records since", deliveries.tp(), trail.end_min());
-                return Err(Failure::failed(TARGET_CUT, message));
+                return Err(target_cut(deliveries.tp(), trail.end_min()));
             }
             trail.note(source, target);
         }

@@ -32,6 +32,12 @@ impl Trail {
         Trail { cut: true, ..Trail::default() }
     }
 
+    /// One of which the end alone is known: all before `source` lies before `target`.
+    pub fn ending(source: Offset, target: Offset) -> Trail {
+        let before = |offset: Offset| Offset::new(offset.get() - 1);
+        Trail { last: before(source).zip(before(target)), ..Trail::cut() }
+    }
+
     /// The record at `source` was stored at `target`.
     pub fn note(&mut self, source: Offset, target: Offset) {
         self.last = Some((source, target));

@@ -1,6 +1,6 @@
 //! `klog topic copy`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use clap::ArgMatches;
@@ -11,10 +11,12 @@ use klog::client::{
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
+use crate::advice::word;
 use crate::cmd::place::{self, Ends};
+use crate::cmd::relay::note::{CopyNote, Keeper};
 use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{
-    PROPERTIES, Pumped, Relay, Route, SOURCE_NOTE, TARGET_LOST, refuse_without_acks, source_cut, target_lost, target_note,
+    PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
 };
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
@@ -57,8 +59,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
     let txn = transactional_id(matches)?;
-    let is_of_mirror = |tp: &TopicPartition, note: &str| tp.topic == from && Trail::decode(note) != Trail::cut();
-    txn.map_or(Ok(()), |id| place::refuse_group_of_others(&session, id, "--txn", is_of_mirror))?;
+    let is_own = |note: &str| note == to.as_str() || Keeper::of(note) == Some(Keeper::Copy);
+    txn.map_or(Ok(()), |id| refuse_group_of_others(&session, ("--txn", id), |topic| *topic == from, is_own))?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let noted = noted_by(&session, earlier)?;
@@ -101,10 +103,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             new.name = to.to_string();
             new.partitions = Some(count);
             new.replicas = replicas.or_else(|| session.wait(replicas_count(&session.client, &source)));
-            for given in texts(matches, "config") {
-                let (name, value) = setting(given)?;
-                new.configs.insert(name.to_owned(), value.to_owned());
-            }
+            let given = texts(matches, "config").into_iter().map(setting).collect::<Result<Vec<_>, _>>()?;
+            new.configs.extend(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
             for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
                 match outcome {
                     Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
@@ -113,7 +113,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                     outcome => _ = outcome?,
                 }
             }
-            session.wait(session.client.topic_made(&to, 1))?.partitions.len()
+            let made = session.wait(session.client.topic_made(&to, 1))?;
+            made.partitions.len()
         }
     };
     if matches.get_flag("no-records") {
@@ -147,6 +148,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         place::tell_skipped(talk, tp, committed.offset..start, None);
     }
+    let trails = txn.map_or(Ok(BTreeMap::new()), |id| trails_of(&session, id, &before, &to))?;
     let begin = |tp: &TopicPartition, start: Offset| before.get(tp).map_or(start, |committed| committed.offset.max(start));
     let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start), end));
     let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
@@ -155,7 +157,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Partitions with nothing to copy matter only for their positions.
     let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || *end != start.offset();
     let positions: Vec<_> = tps.iter().filter_map(place).filter(is_wanted).collect();
-    relay.read(&positions, &BTreeMap::new(), &as_of)?;
+    relay.read(&positions, &trails, &as_of)?;
     if txn.is_some() {
         // From here on a later run knows that the target is this copy's.
         relay.turn()?;
@@ -205,23 +207,38 @@ fn noted_by(session: &Session, id: Option<&str>) -> Result<Noted, ClientError> {
 
 /// Where else they have copied this source to. An id has one position in each partition: runs that went to two targets by turns would each copy
 /// everything again.
-fn other_target<'a>(noted: &'a Noted, from: &TopicName, to: &TopicName) -> Option<&'a str> {
-    let mut targets = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| committed.metadata.split(' ').next());
-    targets.find(|target| !target.is_empty() && *target != to.as_str())
+fn other_target(noted: &Noted, from: &TopicName, to: &TopicName) -> Option<TopicName> {
+    let notes = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| CopyNote::decode(&committed.metadata));
+    notes.map(|note| note.to).find(|target| target != to)
 }
 
 /// How far those runs came on their way to this target.
 fn positions_in(noted: &Noted, session: &Session, to: &TopicName) -> Noted {
     let mut positions = noted.clone();
     let cluster = session.client.cluster();
-    let note = target_note(to, cluster.topic_id(to));
     positions.retain(|tp, committed| {
         // Earlier versions noted no source, or of the target the name alone.
-        let (target, source) = committed.metadata.split_once(SOURCE_NOTE).unzip();
-        let is_remade = source.zip(cluster.topic_id(&tp.topic)).is_some_and(|(then, now)| then != now.to_string());
-        [note.as_str(), to.as_str()].contains(&target.unwrap_or(&committed.metadata)) && !is_remade
+        CopyNote::decode(&committed.metadata)
+            .is_some_and(|note| note.to == *to && !cluster.is_remade(to, note.target) && !cluster.is_remade(&tp.topic, note.source))
     });
     positions
+}
+
+/// Where their records ended in the target. Fails where that has lost some, as by an unclean election: to go on would leave a gap.
+fn trails_of(session: &Session, id: &str, before: &Noted, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, Trail)>> {
+    let ending = |at: &CommittedOffset| Some((at.offset, Trail::ending(at.offset, CopyNote::decode(&at.metadata)?.end_min?)));
+    let trails: BTreeMap<_, _> = before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect();
+    let targets: Vec<_> = trails.keys().map(|tp| TopicPartition { topic: to.clone(), partition: tp.partition }).collect();
+    // Several sources may go to one partition.
+    let ends = Ends::read(session, &Vec::from_iter(BTreeSet::from_iter(targets.clone())))?;
+    for (target, (source, (_, trail))) in targets.iter().zip(&trails) {
+        if ends.of(target).is_some_and(|(_, end)| end < trail.end_min()) {
+            let reset = format!("klog group reset {} -t {}:{} --to OFFSET", word(id), source.topic, source.partition);
+            let hint = format!("{reset} says from where it goes on; after klog topic delete {to} all is copied anew");
+            return Err(target_cut(target, trail.end_min()).hint(hint).into());
+        }
+    }
+    Ok(trails)
 }
 
 /// Says what was done: so many records, and bytes.
