@@ -60,6 +60,17 @@ fn a_setting_that_is_pruned_may_have_kept_records() {
 }
 
 #[test]
+fn compaction_comes_sooner_only_after_asking() {
+    let place = Place::with_nodes(1);
+    place.words("topic create keyed -c cleanup.policy=compact -c min.compaction.lag.ms=1000").good();
+    let copied = place.words("topic copy keyed plain -c cleanup.policy=delete -c preallocate=true").good();
+    assert!(copied.stderr.contains("preallocate has no effect"), "{copied:?}");
+    let (file, sooner) = (place.path("topics.yaml"), "{configs: {min.compaction.lag.ms: 5}}");
+    std::fs::write(&file, format!("topics: {{keyed: {sooner}, plain: {sooner}}}\n")).unwrap();
+    place.klog(&["topic", "apply", "-f", file.to_str().unwrap()]).bad(1, &["Keep fewer records of keyed, also"]);
+}
+
+#[test]
 fn fewer_replicas_are_applied_only_after_asking() {
     let place = Place::new();
     place.cluster("up -d -n 2 --port auto").good();

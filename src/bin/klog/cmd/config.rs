@@ -186,7 +186,9 @@ fn has_topics_keep_less(entries: &[ConfigEntry], change: &AlterConfig, source: C
         AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
         AlterOp::Delete => given.find(|synonym| synonym.source != source).and_then(for_topics),
     };
-    change.name.strip_prefix("log.").zip(will_be.zip(was)).is_some_and(|(of_topic, (will_be, was))| keeps_less(of_topic, &will_be, &was))
+    let of_topics = change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
+    // Any of them may be compacted.
+    of_topics.zip(will_be.zip(was)).is_some_and(|(name, (will_be, was))| keeps_less("compact", name, &will_be, &was))
 }
 
 fn no_setting(key: &str) -> Failure {

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigSource, ConfigSynonym};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 use klog::config::Scope;
 use serde_json::{Value, json};
 
 use crate::flags::items;
 use crate::output::Talk;
 use crate::report::or_dash;
+use crate::session::Session;
 
 /// The settings by which a topic deletes records.
-pub const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+const DELETING: [&str; 3] = [POLICY, "retention.bytes", "retention.ms"];
+/// For how long a compacted topic keeps what is outdated.
+const COMPACTING: [&str; 3] = ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
+/// Whether a topic deletes by age and size, compacts, or both.
+pub const POLICY: &str = "cleanup.policy";
 
 /// The value as it is shown.
 pub fn value_of(entry: &ConfigEntry) -> String {
@@ -46,16 +51,31 @@ pub fn is_same(name: &str, one: &str, other: &str) -> bool {
     items(one).eq(items(other)) || value(one).is_some_and(|one| Some(one) == value(other))
 }
 
-/// Whether a setting has a topic delete records that it would keep with the other value.
-pub fn keeps_less(name: &str, value: &str, other: &str) -> bool {
+/// Whether a setting says which records a topic keeps.
+pub fn is_limit(name: &str) -> bool {
+    DELETING.contains(&name) || COMPACTING.contains(&name)
+}
+
+/// The `cleanup.policy` among a topic's settings.
+pub fn policy_of(entries: &[ConfigEntry]) -> &str {
+    entries.iter().find(|entry| entry.name == POLICY).and_then(|entry| entry.value.as_deref()).unwrap_or_default()
+}
+
+/// Whether a setting has a topic of that `cleanup.policy` delete records that it would keep with the other value.
+pub fn keeps_less(policy: &str, name: &str, value: &str, other: &str) -> bool {
     match name {
-        "cleanup.policy" => items(value).any(|policy| !other.contains(policy)),
-        _ => DELETING.contains(&name) && is_lower_limit(value, other),
+        POLICY => items(value).any(|policy| !other.contains(policy)),
+        _ => acts_under(policy, name) && is_lower_limit(value, other),
     }
 }
 
+/// Retention counts under any policy: it is what a topic goes by once that is changed.
+fn acts_under(policy: &str, name: &str) -> bool {
+    DELETING.contains(&name) || (COMPACTING.contains(&name) && policy.contains("compact"))
+}
+
 /// Below 0 there is no limit.
-pub fn is_lower_limit(value: &str, other: &str) -> bool {
+fn is_lower_limit(value: &str, other: &str) -> bool {
     let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
     limit(value) < limit(other)
 }
@@ -83,10 +103,19 @@ pub fn tell_remarks<'a>(described: &[ConfigEntry], talk: Talk, set: impl IntoIte
     }
 }
 
+/// [`tell_remarks`] of what was set for topics, by what brokers say of one of them.
+pub fn tell_remarks_of<'a>(session: &Session, topic: &str, talk: Talk, set: impl IntoIterator<Item = (&'a str, &'a str)>) {
+    let mut set = set.into_iter().peekable();
+    if set.peek().is_some() {
+        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
+        tell_remarks(&described.unwrap_or_default(), talk, set);
+    }
+}
+
 /// Whether a change has a topic delete records that it keeps. A value that the broker does not say may be a lower one.
-pub fn may_keep_less(entry: &ConfigEntry, op: &AlterOp) -> bool {
+pub fn may_keep_less(policy: &str, entry: &ConfigEntry, op: &AlterOp) -> bool {
     let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
-    changed(entry, op).map_or(DELETING.contains(&name), |to| keeps_less(name, &to, is))
+    changed(entry, op).map_or(acts_under(policy, name), |to| keeps_less(policy, name, &to, is))
 }
 
 /// The value that a setting would have; `None` where the broker does not say which one it falls back on.
@@ -133,11 +162,15 @@ mod tests {
 
     #[test]
     fn what_keeps_less() {
-        for (name, less, more) in
-            [("cleanup.policy", "compact,delete", "compact"), ("retention.ms", "9", "10"), ("retention.bytes", "0", "-1")]
-        {
-            assert!(keeps_less(name, less, more) && !keeps_less(name, more, less) && !keeps_less(name, less, less), "{name}");
+        for (name, less, more) in [
+            (POLICY, "compact,delete", "compact"),
+            ("retention.ms", "9", "10"),
+            ("retention.bytes", "0", "-1"),
+            ("min.compaction.lag.ms", "0", "1"),
+        ] {
+            let is_less = |value, other| keeps_less("compact", name, value, other);
+            assert!(is_less(less, more) && !is_less(more, less) && !is_less(less, less), "{name}");
         }
-        assert!(!keeps_less("segment.ms", "1", "2"));
+        assert!(!keeps_less("compact", "segment.ms", "1", "2") && !keeps_less("delete", "min.compaction.lag.ms", "0", "1"));
     }
 }

@@ -12,7 +12,7 @@ use super::{Mirror, Missing, Settings, is_gone};
 use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::settings::{DELETING, is_lower_limit, keeps_less};
+use crate::cmd::settings::{POLICY, is_limit, keeps_less, policy_of};
 use crate::cmd::topic::copy::{like, own_settings};
 use crate::exit::Failure;
 
@@ -20,9 +20,6 @@ use crate::exit::Failure;
 const SETTINGS_AT_ONCE: usize = 20;
 /// What brokers say before the name of a setting that they do not have.
 const UNKNOWN_SETTING: &str = "Unknown topic config name: ";
-const POLICY: &str = "cleanup.policy";
-/// For how long a compacted topic keeps what is outdated.
-const COMPACTING: [&str; 3] = ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -163,9 +160,7 @@ impl Mirror {
                 Some(_) => sources.get(name).unwrap_or(target).clone(),
                 None => continue,
             };
-            let is_compacted = targets.get(POLICY).is_some_and(|policy| policy.contains("compact"));
-            let compacts_sooner = is_compacted && COMPACTING.contains(&name.as_str()) && is_lower_limit(&source, target);
-            if !compacts_sooner && !keeps_less(name, &source, target) {
+            if !keeps_less(targets.get(POLICY).map_or("", String::as_str), name, &source, target) {
                 changes.insert(name.clone(), AlterOp::Set(source));
                 continue;
             }
@@ -187,9 +182,10 @@ impl Mirror {
         if alone.is_empty() {
             return;
         }
-        for entry in self.from.client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default() {
-            let (name, source) = (entry.name, entry.value.unwrap_or_default());
-            if let Some(target) = alone.get(&name).filter(|target| keeps_less(&name, target, &source)) {
+        let entries = self.from.client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default();
+        for entry in &entries {
+            let (name, source) = (&entry.name, entry.value.as_deref().unwrap_or_default());
+            if let Some(target) = alone.get(name).filter(|target| keeps_less(policy_of(&entries), name, target, source)) {
                 self.talk.warn(format!(
                     "topic '{topic}' has {name}={target} in the target, and keeps less there than with the source's {source}"
                 ));
@@ -287,10 +283,6 @@ impl Mirror {
     }
 }
 
-fn is_limit(name: &str) -> bool {
-    DELETING.contains(&name) || COMPACTING.contains(&name)
-}
-
 /// What holds for a topic of the settings that delete records, whoever has set it.
 async fn limits_of(client: &Client, topic: &TopicName) -> Result<Settings, ClientError> {
     let entries = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
@@ -300,6 +292,6 @@ async fn limits_of(client: &Client, topic: &TopicName) -> Result<Settings, Clien
 
 /// Whether records go by their age, or by the size of the log, under these settings.
 fn expires(limits: &Settings) -> bool {
-    let has_limit = limits.iter().any(|(name, value)| name != POLICY && keeps_less(name, value, "-1"));
+    let has_limit = limits.iter().any(|(name, value)| name != POLICY && keeps_less("delete", name, value, "-1"));
     has_limit && limits.get(POLICY).is_some_and(|policy| policy.contains("delete"))
 }

@@ -14,7 +14,7 @@ use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::replicas::{self, Move};
-use crate::cmd::settings::{is_same, keeps_less, may_keep_less, tell_remarks};
+use crate::cmd::settings::{is_same, keeps_less, may_keep_less, policy_of, tell_remarks_of};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
@@ -43,6 +43,7 @@ enum Step {
         name: String,
         from: Option<String>,
         to: String,
+        keeps_less: bool,
     },
     Unset {
         topic: TopicName,
@@ -120,8 +121,7 @@ fn remark_on(session: &Session, done: &[Step], talk: Talk) {
     // One that a dry run would make cannot be asked about.
     let is_there = |step: &&Step| !(talk.dry && matches!(step, Step::Create(_)));
     if let Some(step) = done.iter().filter(is_there).find(|step| !step.settings().is_empty()) {
-        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(step.topic()), true));
-        tell_remarks(&described.unwrap_or_default(), talk, done.iter().flat_map(Step::settings));
+        tell_remarks_of(session, step.topic(), talk, done.iter().flat_map(Step::settings));
     }
 }
 
@@ -224,12 +224,13 @@ fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prun
         // What a topic only inherits changes with the brokers' settings.
         let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
         if !is_own || !now.as_ref().is_some_and(|now| is_same(name, now, value)) {
-            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone() });
+            let keeps_less = now.as_ref().is_some_and(|now| keeps_less(policy_of(entries), name, value, now));
+            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone(), keeps_less });
         }
     }
     let own = entries.iter().filter(|entry| entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name));
     for entry in own.filter(|_| prune) {
-        let keeps_less = may_keep_less(entry, &AlterOp::Delete);
+        let keeps_less = may_keep_less(policy_of(entries), entry, &AlterOp::Delete);
         steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone(), keeps_less });
     }
     steps
@@ -341,8 +342,7 @@ impl Step {
 
     /// Whether it has the brokers delete records that they would have kept.
     fn keeps_less(&self) -> bool {
-        matches!(self, Step::Set { name, from: Some(from), to, .. } if keeps_less(name, to, from))
-            || matches!(self, Step::Unset { keeps_less: true, .. })
+        matches!(self, Step::Set { keeps_less: true, .. } | Step::Unset { keeps_less: true, .. })
     }
 
     fn topic(&self) -> &str {

@@ -7,7 +7,9 @@ use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSour
 use serde_json::json;
 
 use super::SHOWN_WITHIN;
-use crate::cmd::settings::{DELETING, changed, config_json, is_same, keeps_less, may_keep_less, set_by, source_of, tell_remarks, value_of};
+use crate::cmd::settings::{
+    changed, config_json, is_limit, is_same, keeps_less, may_keep_less, policy_of, set_by, source_of, tell_remarks, value_of,
+};
 use crate::exit::Failure;
 use crate::flags::{items, setting, text, texts};
 use crate::output::Talk;
@@ -71,8 +73,7 @@ fn pairs(matches: &ArgMatches, op: fn(String) -> AlterOp) -> Result<Vec<AlterCon
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
     let session = Session::open_current(matches, talk)?;
-    let before =
-        if changes.iter().any(|change| DELETING.contains(&change.name.as_str())) { session.topic_settings(topic).ok() } else { None };
+    let before = if changes.iter().any(|change| is_limit(&change.name)) { session.topic_settings(topic).ok() } else { None };
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
     tell_remarks(described.as_deref().unwrap_or_default(), talk, set_by(changes));
@@ -92,7 +93,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
         let (was, now) =
             (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
-        if now.is_some_and(|now| keeps_less(&name, now, &was)) {
+        if now.is_some_and(|now| keeps_less(policy_of(&entries), &name, now, &was)) {
             talk.note(format!("{topic} may soon delete records that it kept with {name}={was}"));
         }
     }
@@ -108,7 +109,7 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
             continue;
         };
         let (to, mut object) = (changed(entry, &change.op), config_json(entry));
-        if may_keep_less(entry, &change.op) {
+        if may_keep_less(policy_of(entries), entry, &change.op) {
             talk.note(format!("{topic} might delete records that it keeps with {}={}", entry.name, value_of(entry)));
         }
         object["to"] = json!(to);

@@ -18,6 +18,7 @@ use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{
     PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
 };
+use crate::cmd::settings::tell_remarks_of;
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -114,6 +115,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 }
             }
             let made = session.wait(session.client.topic_made(&to, 1))?;
+            tell_remarks_of(&session, to.as_str(), talk, given);
             made.partitions.len()
         }
     };

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
-use klog::client::{ConfigResource, ErrorCode, NewTopic, together};
+use klog::client::{ErrorCode, NewTopic, together};
 use klog::types::TopicName;
 use serde_json::json;
 
-use crate::cmd::settings::tell_remarks;
+use crate::cmd::settings::tell_remarks_of;
 use crate::exit::Failure;
 use crate::flags::{assignment, names, number, setting, texts};
 use crate::output::Talk;
@@ -42,9 +42,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             talk.warn(format!("{name} was created, but is not ready yet: {error}"));
         }
     })));
-    if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry && !configs.is_empty()) {
-        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(name), true));
-        tell_remarks(&described.unwrap_or_default(), talk, configs.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry) {
+        tell_remarks_of(&session, name, talk, configs.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     }
     for (name, outcome) in outcomes {
         match outcome {
