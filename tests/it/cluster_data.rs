@@ -198,11 +198,13 @@ fn links_to_other_disks_go_with_the_cluster() {
 #[test]
 fn settings_that_a_file_takes_back_are_named() {
     let place = Place::new();
-    place.cluster("up -d -n 1 --port auto --set log.retention.ms=-1").good();
+    let file = place.path("a.yaml");
+    fs::write(&file, "nodes: [{id: 1, settings: {num.partitions: 2}}]\n").unwrap();
+    place.cluster(&format!("up -d -f {} --port auto --set log.retention.ms=-1", file.display())).good();
     place.cluster("down").good();
-    fs::write(place.path("a.yaml"), "name: dev\n").unwrap();
-    let up = place.cluster(&format!("up -d -f {}", place.path("a.yaml").display())).good();
-    assert!(up.stderr.contains("taken back: log.retention.ms"), "{up:?}");
+    fs::write(&file, "name: dev\n").unwrap();
+    let up = place.cluster(&format!("up -d -f {}", file.display())).good();
+    assert!(up.stderr.contains("taken back: log.retention.ms, num.partitions of node 1"), "{up:?}");
     place.cluster(&format!("status -b {}", up.stdout.trim())).good();
     place.cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost"))).good();
     // Other verbs go by what was typed, whatever the environment names.

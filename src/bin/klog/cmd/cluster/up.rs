@@ -115,8 +115,16 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
 
 /// The settings that were kept and are not in the file: one that was meant for `klog topic apply` reads as one with none.
 fn dropped(plan: &Plan) -> Vec<String> {
-    let kept = plan.home.read().ok().flatten().filter(|_| plan.anew).map(|kept| kept.settings).unwrap_or_default();
-    kept.into_keys().filter(|key| !plan.settings.contains_key(key) && !plan.unset.contains(key)).collect()
+    let Some(kept) = plan.home.read().ok().flatten().filter(|_| plan.anew) else { return Vec::new() };
+    let is_dropped = |key: &&String| !plan.settings.contains_key(*key) && !plan.unset.contains(key);
+    let mut dropped: Vec<String> = kept.settings.keys().filter(is_dropped).cloned().collect();
+    for node in &kept.nodes {
+        let stays = |key: &String| plan.nodes.iter().flatten().any(|planned| planned.id == node.id() && planned.settings.contains_key(key));
+        dropped.extend(
+            node.settings.keys().filter(|key| !stays(key) && !plan.unset.contains(key)).map(|key| format!("{key} of node {}", node.id())),
+        );
+    }
+    dropped
 }
 
 /// Keys whose values are taken back. One that klog does not know can only be a slip, unless the cluster has it from another klog.
