@@ -356,14 +356,18 @@ fn lines_of_the_report_and_others_in_one_pipe_stay_whole() {
 
 #[test]
 fn a_measurement_that_is_broken_off_says_so() {
-    let node = node_with_topic();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["-b", node.address(), "bench", "produce", "-t", "t", "--rate", "10"]).stdout(Stdio::null()).stderr(Stdio::piped());
-    let child = command.spawn().unwrap();
-    until_written(&node);
-    interrupt(&child);
-    let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
+    // It waits for the time of the next record, or for room.
+    for load in [["--rate", "10"], ["-X", "buffer.memory=8000000"]] {
+        let node = node_with_topic();
+        ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=10000"], b"");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["-b", node.address(), "bench", "produce", "-t", "t"]).args(load).stdout(Stdio::null()).stderr(Stdio::piped());
+        let child = command.spawn().unwrap();
+        until_written(&node);
+        interrupt(&child);
+        let (code, stderr) = ended(child);
+        assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
+    }
 }
 
 #[test]

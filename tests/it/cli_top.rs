@@ -167,8 +167,10 @@ fn failover_is_measured_and_nothing_is_lost() {
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "the cluster went away");
     let large = place.command(&["bench", "failover", "--size", "2000000", "--rate", "5"]).env("TMPDIR", &temporary).output().unwrap();
     assert!(String::from_utf8_lossy(&large.stderr).contains("no record is taken"), "{large:?}");
-    let refused = place.command(&["bench", "failover", "-b", "h:1"]).output().unwrap();
-    assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+    place.words("profile set other -b h:1").good();
+    for other in ["-b h:1", "--profile other"] {
+        place.words(&format!("bench failover --rounds 1 {other}")).bad(2, &["only nodes of a local cluster"]);
+    }
 }
 
 /// All are due at once, so the last has waited for all the others.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::ArgMatches;
 use hdrhistogram::Histogram;
-use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer};
+use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer, PushError, TopicWriter};
 use klog::types::{TopicName, TopicPartition, limits};
 use serde_json::{Value, json};
 
@@ -27,13 +27,13 @@ const LATENCY_MAX_US: u64 = 86_400_000_000;
 const TIMER_SLACK: Duration = Duration::from_millis(2);
 /// So many bytes are sent, or one record, before it is looked what has come.
 const BURST_BYTES: usize = 64 << 10;
+/// How long records that are under way are waited for after a signal. Under a quota a full buffer takes minutes.
+const AFTER_SIGNAL_MAX: Duration = Duration::from_secs(2);
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
 /// A value that carries the mark of its run and its time has at least so many bytes.
 const STAMP_BYTES: usize = 16;
 /// Values come again after so many bytes: more than a batch has, or a codec would pack them to next to nothing.
 const LETTERS_BYTES: usize = 2 << 20;
-/// A record that did not come by then is lost.
-const LOST_AFTER: Duration = Duration::from_secs(30);
 const CUT: &str = "a signal came before the end of the measurement";
 
 /// Where a measurement happens.
@@ -161,7 +161,7 @@ impl Place {
                 self.pace(due, || producer.nudge());
             }
             let value = value_at(&letters, load.size, pushed);
-            writer.push_blocking(&NewRecord { value: Some(value), ..NewRecord::default() }, stamp(began, due))?;
+            self.push((&producer, &mut writer), value, stamp(began, due))?;
             pushed += 1;
             if pushed % 1024 == 0 {
                 progress.set(pushed);
@@ -171,7 +171,7 @@ impl Place {
                 }
             }
         }
-        self.session.wait(producer.close())?;
+        self.close(producer)?;
         progress.clear();
         let tally = lock(&tally);
         let seconds = began.elapsed().as_secs_f64();
@@ -186,18 +186,43 @@ impl Place {
         })
     }
 
+    /// Hands a record over, unless a signal comes while there is no room for it.
+    fn push(&mut self, (producer, writer): (&Producer, &mut TopicWriter), value: &[u8], tag: u64) -> Result<(), PushError> {
+        loop {
+            match writer.push(&NewRecord { value: Some(value), ..NewRecord::default() }, tag) {
+                Err(PushError::Full { .. }) if self.stop.asked() => return Ok(()),
+                Err(PushError::Full { bytes_len }) => _ = self.session.wait(self.stop.clone().unless_asked(producer.room(bytes_len))),
+                pushed => return pushed.map(drop),
+            }
+        }
+    }
+
+    /// Waits for what is under way.
+    fn close(&mut self, producer: Producer) -> Result<(), ClientError> {
+        let stop = &mut self.stop;
+        let given_up = async {
+            stop.wait().await;
+            tokio::time::sleep(AFTER_SIGNAL_MAX).await;
+        };
+        self.session.wait(async {
+            tokio::select! {
+                closed = producer.close() => closed,
+                () = given_up => Ok(()),
+            }
+        })
+    }
+
     /// Waits until the next record is due.
     fn pace(&mut self, due: Instant, idle: impl Fn()) {
         if Instant::now() < due {
             idle();
-            let stop = &mut self.stop;
-            self.session.wait(async {
-                tokio::select! {
-                    () = tokio::time::sleep_until(due.into()) => (),
-                    () = stop.wait() => (),
-                }
-            });
+            self.session.wait(self.stop.clone().unless_asked(async { tokio::time::sleep_until(due.into()).await }));
         }
+    }
+
+    /// A record that did not come by then is lost: a leader that stands still has been given up, and the next one found.
+    fn lost_after(&self) -> Duration {
+        self.session.client.config().request_timeout + LEADERLESS_MAX
     }
 
     fn partitions(&self) -> anyhow::Result<Vec<TopicPartition>> {
@@ -241,8 +266,8 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                     if records < load.count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
                 })?;
                 progress.set(records);
-            } else if LOST_AFTER <= last_news.elapsed() {
-                let message = format!("{} came, and no more within {} s", count_of(records, "record"), LOST_AFTER.as_secs());
+            } else if place.lost_after() <= last_news.elapsed() {
+                let message = format!("{} came, and no more within {} s", count_of(records, "record"), place.lost_after().as_secs());
                 return Err(Failure::failed("timeout", message).into());
             }
         }
@@ -293,7 +318,7 @@ impl Place {
             for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_BYTES.div_ceil(load.size)) {
                 let (mut value, stamp) = (value_at(&letters, load.size, pushed).to_vec(), stamp(began, Some(due)));
                 value[..STAMP_BYTES].copy_from_slice([mark, stamp.to_be_bytes()].as_flattened());
-                writer.push_blocking(&NewRecord { value: Some(&value), ..NewRecord::default() }, stamp)?;
+                self.push((&producer, &mut writer), &value, stamp)?;
                 pushed += 1;
             }
             if before < pushed {
@@ -310,16 +335,18 @@ impl Place {
                 })?;
                 progress.set(arrived);
             }
-            if LOST_AFTER <= last_news.elapsed() {
+            if self.lost_after() <= last_news.elapsed() {
                 break;
             }
         }
-        self.session.wait(producer.close())?;
+        self.close(producer)?;
         progress.clear();
         let tally = lock(&tally);
         let lost = if self.stop.asked() { 0 } else { load.count - arrived.min(load.count) };
-        let reason =
-            tally.reason.clone().or_else(|| (0 < lost).then(|| format!("{lost} records did not come within {} s", LOST_AFTER.as_secs())));
+        let reason = tally
+            .reason
+            .clone()
+            .or_else(|| (0 < lost).then(|| format!("{lost} records did not come within {} s", self.lost_after().as_secs())));
         let seconds = started.elapsed().as_secs_f64();
         Ok(Outcome { records: arrived, failed: lost, reason, bytes: arrived * load.size as u64, seconds, latencies: Some(latencies) })
     }

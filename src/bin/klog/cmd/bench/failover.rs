@@ -70,7 +70,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if rounds == 0 || rate == 0 {
         return Err(Failure::usage("there is nothing to measure without rounds and records").into());
     }
-    if let Some(flag) = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::client_file::typed(matches).map(|_| "-F")) {
+    let typed = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::client_file::typed(matches).map(|_| "-F"));
+    if let Some(flag) = typed.or(text(matches, "profile").map(|_| "--profile")) {
         return Err(Failure::usage(format!("{flag}: only nodes of a local cluster can be killed"))
             .hint("--name NAME says of which")
             .into());
