@@ -16,6 +16,7 @@ use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
+use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
@@ -101,6 +102,24 @@ pub fn is_abandoned(pipe: &impl AsFd) -> bool {
     let mut fds = [PollFd::new(pipe, PollFlags::empty())];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     poll(&mut fds, Some(&now)).is_ok() && fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
+}
+
+/// Whether the terminal of stdout works for somebody else just now, as after ^Z and `bg`.
+pub fn is_in_background() -> bool {
+    tcgetpgrp(io::stdout()).is_ok_and(|group| group != getpgrp())
+}
+
+/// Makes room for the next picture of what is watched, where stdout is a terminal. False where that works for somebody else just now, and
+/// nothing is to be drawn.
+pub fn next_picture(talk: Talk) -> io::Result<bool> {
+    if io::stdout().is_terminal() && !talk.json {
+        if is_in_background() {
+            return Ok(false);
+        }
+        // Home, then clear: less flicker than the other way round.
+        io::stdout().write_all(b"\x1b[H\x1b[2J")?;
+    }
+    Ok(true)
 }
 
 /// The file, pipe or device behind a stream of this process.

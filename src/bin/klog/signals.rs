@@ -9,7 +9,7 @@ use std::time::Duration;
 use klog::cluster::{End, Ends};
 use nix::libc::{SI_KERNEL, SIGINT};
 use nix::sys::signal::{Signal, killpg, raise};
-use nix::unistd::{getpgrp, tcgetpgrp};
+use nix::unistd::tcgetpgrp;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
@@ -31,11 +31,6 @@ pub fn as_by_key(signal: Signal) {
         Ok(group) => killpg(group, signal),
         Err(_) => raise(signal),
     };
-}
-
-/// Whether the terminal of stdout works for somebody else just now, as after ^Z and `bg`.
-pub fn is_in_background() -> bool {
-    tcgetpgrp(io::stdout()).is_ok_and(|group| group != getpgrp())
 }
 
 /// Takes over the signals that end a verb. Needs a runtime around it.

@@ -1,6 +1,6 @@
 //! `klog cluster status`.
 
-use std::io::{self, IsTerminal, Write};
+use std::io;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -10,9 +10,8 @@ use serde_json::{Value, json};
 use super::{failure, home, runtime};
 use crate::exit::cluster::way_to_controller;
 use crate::exit::{FAILED, Silent};
-use crate::output::{Talk, is_abandoned};
+use crate::output::{Talk, is_abandoned, next_picture};
 use crate::report::{count_of, list_of, or_dash, size_of};
-use crate::signals::is_in_background;
 
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
@@ -41,14 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// One picture after the other.
 pub async fn draw(state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
     let status = Status::of(state).await;
-    if io::stdout().is_terminal() && !talk.json {
-        if is_in_background() {
-            return Ok(());
-        }
-        // Home, then clear: less flicker than the other way round.
-        io::stdout().write_all(b"\x1b[H\x1b[2J")?;
-    }
-    show(&status, talk)
+    if next_picture(talk)? { show(&status, talk) } else { Ok(()) }
 }
 
 fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {

@@ -20,7 +20,7 @@ use crate::advice;
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
 use crate::flags::{text, texts};
-use crate::output::Talk;
+use crate::output::{Talk, is_in_background};
 use crate::report::list_of;
 use crate::session::usual_brokers;
 use crate::signals;
@@ -232,7 +232,7 @@ async fn stay(home: &Home, state: &ClusterState, mut ends: Ends, talk: Talk) -> 
                 }
             }
             _ = next.tick() => match home.read() {
-                Ok(Some(state)) if draws && !signals::is_in_background() => {
+                Ok(Some(state)) if draws && !is_in_background() => {
                     // A terminal that is gone fails before its signal is heard, and the nodes are still to be stopped.
                     let _ = status::draw(&state, talk).await;
                     said.iter().for_each(|words| talk.note(words));

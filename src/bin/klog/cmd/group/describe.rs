@@ -1,7 +1,7 @@
 //! `klog group describe`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, IsTerminal, Write};
+use std::io;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -24,12 +24,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return show(&session, matches, talk);
     }
     loop {
-        if io::stdout().is_terminal() {
-            // Home, then clear: less flicker than the other way round.
-            io::stdout().write_all(b"\x1b[H\x1b[2J")?;
-        }
+        let shown = if output::next_picture(talk)? { show(&session, matches, talk) } else { Ok(()) };
         // A group that cannot be described now may be there the next time.
-        match show(&session, matches, talk) {
+        match shown {
             Ok(()) => {}
             Err(error) if exit::explain(&error).status == exit::USAGE => return Err(error),
             Err(error) => _ = output::tell(&error),
