@@ -370,7 +370,24 @@ impl Client {
         self.awaited(Target::Broker(broker), asked).await
     }
 
-    /// The same, and `has_left` is set once a connection has the request.
+    /// The same for who cannot wait for `request.timeout.ms`, because of that setting.
+    pub(crate) async fn call_soon<R: Request>(
+        &self,
+        broker: BrokerId,
+        request: &R,
+        (limit, setting): (Duration, &'static str),
+    ) -> Result<R::Response, ClientError> {
+        if self.config().request_timeout <= limit {
+            return self.call(broker, request).await;
+        }
+        let asked = async { self.connection(Target::Broker(broker), Lane::General).await?.call_within(request, limit).await };
+        self.awaited(Target::Broker(broker), asked).await.map_err(|error| match error {
+            ClientError::Timeout { what, after, .. } if after == limit => ClientError::Timeout { what, after, setting },
+            error => error,
+        })
+    }
+
+    /// As [`Client::call`], and `has_left` is set once a connection has the request.
     pub(crate) async fn call_noting<R: Request>(
         &self,
         broker: BrokerId,

@@ -19,7 +19,7 @@ use super::protocol::{Subscription, decode_assignment, encode_assignment};
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
-use crate::client::{Assignor, Client, ClientError, Lane, Slot, Target, Topics, backoff};
+use crate::client::{Assignor, Client, ClientError, Slot, Target, Topics, backoff};
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::MetadataRequest;
@@ -500,15 +500,7 @@ impl Group {
         let answered = async {
             let coordinator: BrokerId = self.client.coordinator(&self.group).await?;
             // Where the coordinator stands still, the next one has to be found before our session with that is over.
-            let limit = self.client.config().request_timeout.min(self.board.config.session_timeout * 2 / 3);
-            let asked =
-                async { self.client.connection(Target::Broker(coordinator), Lane::General).await?.call_within(&request, limit).await };
-            self.client.awaited(Target::Broker(coordinator), asked).await.map_err(|error| match error {
-                ClientError::Timeout { what, after, .. } if after < self.client.config().request_timeout => {
-                    ClientError::Timeout { what, after, setting: "session.timeout.ms" }
-                }
-                error => error,
-            })
+            self.client.call_soon(coordinator, &request, (self.board.config.session_timeout * 2 / 3, "session.timeout.ms")).await
         };
         let response = answered.await.map_err(|error| if error.is_retriable() { Step::Retry(error) } else { Step::Fatal(error) })?;
         self.check(response.error_code)

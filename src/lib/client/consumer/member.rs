@@ -18,7 +18,7 @@ use super::pace::Pace;
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
-use crate::client::{Client, ClientError, Lane, Target, Topics};
+use crate::client::{Client, ClientError, Lane, Target, Topics, backoff};
 use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseTopicPartition,
@@ -31,6 +31,9 @@ pub const CONSUMER_PROTOCOL: &str = "the consumer group protocol (KIP-848)";
 /// The time between heartbeats until there is something to read: coordinators share out a moment after a member came, and tell it with
 /// the next answer.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A coordinator answers within five seconds, also where it cannot write (`offsets.commit.timeout.ms`).
+const ANSWERED_WITHIN: Duration = Duration::from_secs(6);
 
 /// See the file's head.
 pub(super) struct Member {
@@ -285,7 +288,11 @@ impl Member {
             let connection = self.client.connection(Target::Broker(coordinator), Lane::General).await?;
             let unsupported = || connection.lacks(CONSUMER_PROTOCOL.to_owned());
             connection.version::<ConsumerGroupHeartbeatRequest>(i16::MAX).map_err(|_| unsupported())?;
-            let response = connection.call(&request).await?;
+            if self.epoch.is_none() {
+                // Who is closed from here on has to leave.
+                self.publish();
+            }
+            let response = self.client.call_soon(coordinator, &request, (self.patience(), "group.consumer.heartbeat.interval.ms")).await?;
             match ErrorCode::from(response.error_code) {
                 // The protocol is there and turned off (`group.version`).
                 ErrorCode::UnsupportedVersion => Err(unsupported()),
@@ -298,6 +305,13 @@ impl Member {
             Err(error) => return Err(Step::Fatal(error)),
         };
         self.take_in(response)
+    }
+
+    /// How long a heartbeat is waited for: where the coordinator stands still, the next one has to be found before our session with that is
+    /// over. How long that lasts brokers do not say; the interval is a part of it. After each failure it is twice as long, for the way may be slow.
+    fn patience(&self) -> Duration {
+        let first = if self.epoch.is_some() { ANSWERED_WITHIN.max(2 * self.interval) } else { Duration::MAX };
+        backoff(first, Duration::MAX, self.failures)
     }
 
     /// Everything, where the coordinator may not know it; otherwise only what it has to hear.
@@ -376,7 +390,7 @@ impl Member {
 
 /// Leaves a group at once. A static member stays in it, and what it has waits for it until its session is over.
 pub(super) async fn leave(client: &Client, group: &str, membership: &Membership) -> Result<(), ClientError> {
-    if membership.generation.is_none() {
+    if membership.member_id.is_empty() {
         return Ok(());
     }
     let request = ConsumerGroupHeartbeatRequest {
@@ -395,7 +409,8 @@ mod tests {
 
     use super::*;
     use crate::client::ClientConfig;
-    use crate::client::fake::Broker;
+    use crate::client::fake::{Broker, Says};
+    use crate::wire::api::ApiKey;
 
     #[tokio::test]
     async fn a_partition_whose_topic_was_away_is_read_again() {
@@ -408,6 +423,38 @@ mod tests {
         member.told = true;
         assert!(member.follow().await.is_ok());
         assert!(matches!(board.take(), Some(Event::Assigned(back)) if back.contains(&tp)));
+    }
+
+    /// One whose coordinator says this.
+    async fn member_of(says: Says) -> (Member, Arc<Broker>) {
+        let broker = Broker::start(says).await;
+        let client = broker.client(|_| ());
+        let board = Arc::new(Board::new(client.config().consumer.clone()));
+        (Member::new(client, board, "g".to_owned(), Wanted::Topics(BTreeSet::new())), broker)
+    }
+
+    fn heartbeats(heard: &[ApiKey]) -> usize {
+        heard.iter().filter(|api| **api == ApiKey::ConsumerGroupHeartbeat).count()
+    }
+
+    #[tokio::test]
+    async fn a_coordinator_that_stands_still_is_given_up_within_a_short_session() {
+        let (mut member, _) = member_of(|_, heard| (heartbeats(heard) < 2).then_some(ErrorCode::None)).await;
+        assert!(member.heartbeat(Say::Alive).await.is_ok());
+        let failed = member.heartbeat(Say::Alive).await;
+        assert!(matches!(failed, Err(Step::Retry(ClientError::Timeout { after: ANSWERED_WITHIN, .. }))));
+    }
+
+    #[tokio::test]
+    async fn who_is_closed_amid_the_first_heartbeat_leaves() {
+        let (mut member, broker) =
+            member_of(|api, heard| (heartbeats(heard) != 1 || api != ApiKey::ConsumerGroupHeartbeat).then_some(ErrorCode::None)).await;
+        tokio::select! {
+            _ = member.heartbeat(Say::Alive) => panic!("is not answered"),
+            () = broker.hears(ApiKey::ConsumerGroupHeartbeat, 1) => (),
+        }
+        leave(&broker.client(|_| ()), "g", &member.board.state_membership()).await.expect("is answered");
+        assert_eq!(broker.heard(ApiKey::ConsumerGroupHeartbeat), 2);
     }
 
     /// What never waits would hang this test.
