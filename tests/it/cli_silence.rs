@@ -7,13 +7,17 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use klog::wire::api::Request;
+use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse};
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::error::ErrorCode;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::place::{Did, Place};
-use crate::support::{Node, with_own_mounts};
+use crate::raw::Raw;
+use crate::replication::write;
+use crate::support::{LONG, Node, until, with_own_mounts};
 
 /// Enough on a busy machine, and far less than the minute and more that retries could take.
 const SOON: Duration = Duration::from_secs(30);
@@ -228,4 +232,29 @@ fn a_broker_that_is_far_away_is_not_taken_for_a_silent_one() {
     far.answers_some(on_its_way::<ListOffsetsRequest>);
     let listed = Place::new().klog(&[&["topic", "list", "t", "--no-headers", "-b", &far.address][..], &PATIENT].concat()).good();
     assert!(listed.stdout.starts_with("t\t1\t1\t1\t"), "{listed:?}");
+}
+
+/// Whichever node is the controller, it is among them. The last one hears of nobody when it goes on.
+#[test]
+fn who_goes_on_after_a_standstill_does_not_answer_as_the_leader_that_it_was() {
+    for (id, is_cut_off) in [(1, false), (2, false), (3, false), (3, true)] {
+        let place = Place::new();
+        // Longer than clients are kept waiting.
+        let session_ms = if is_cut_off { 6000 } else { 1000 };
+        let brokers = place.cluster(&format!("up -d --port auto --set broker.session.timeout.ms={session_ms}")).good().stdout;
+        let (brokers, next) = (brokers.trim().split(',').collect::<Vec<_>>(), id % 3 + 1);
+        place.words(&format!("topic create t --assign {id}:{next}")).good();
+        let request = write("t", 1, 1000, &["x".to_owned()]);
+        let code = |response: ProduceResponse| ErrorCode::from(response.responses[0].partition_responses[0].error_code);
+        let [mut old, mut new] = [id, next].map(|id| Raw::connect(brokers[id - 1]).unwrap());
+        until("it leads", LONG, || (code(old.call(9, &request)) == ErrorCode::None).then_some(()));
+        if is_cut_off {
+            place.cluster(&format!("isolate {id}")).good();
+        }
+        place.cluster(&format!("pause {id} --hang")).good();
+        until("the next one leads", LONG, || (code(new.call(9, &request)) == ErrorCode::None).then_some(()));
+        old.send(9, &request).unwrap();
+        place.cluster(&format!("resume {id}")).good();
+        assert_eq!(old.read::<ProduceRequest>(9).unwrap().map(|(_, response)| code(response)), Some(ErrorCode::NotLeaderOrFollower));
+    }
 }

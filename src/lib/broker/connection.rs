@@ -224,9 +224,10 @@ async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
 impl Connection {
     async fn run(&mut self) -> Result<(), End> {
         loop {
+            let mut now = self.active;
             while let Some(frame) = self.next_frame().transpose() {
                 let answered = match frame {
-                    Ok(frame) => self.answer(frame).await,
+                    Ok(frame) => self.answer(frame, now).await,
                     Err(end) => self.answer_all_but(0).await.and(Err(end)),
                 };
                 if let Err(end) = answered {
@@ -240,7 +241,7 @@ impl Connection {
                 if OUT_BYTES_MAX < self.outbox.waiting() {
                     self.flush().await?;
                 }
-                self.share_thread().await?;
+                now = self.share_thread().await?;
             }
             self.flush().await?;
             self.take_share().await?;
@@ -277,13 +278,16 @@ impl Connection {
     }
 
     /// The socket of a client that is quicker than this node is never empty, so nothing that is awaited here would ever let others run.
-    async fn share_thread(&mut self) -> Result<(), End> {
-        if SHARE_THREAD_AFTER <= self.presence.waited.elapsed() {
-            self.flush().await?;
-            tokio::task::yield_now().await;
-            self.presence.waited = Instant::now();
+    /// Gives the time, which each request costs one look at.
+    async fn share_thread(&mut self) -> Result<Instant, End> {
+        let now = Instant::now();
+        if now < self.presence.waited + SHARE_THREAD_AFTER {
+            return Ok(now);
         }
-        Ok(())
+        self.flush().await?;
+        tokio::task::yield_now().await;
+        self.presence.waited = Instant::now();
+        Ok(self.presence.waited)
     }
 
     /// Where the client was told to pause, nothing more is read of it until that is over (KIP-219). What it asked before is answered first.
@@ -381,13 +385,20 @@ impl Connection {
     }
 
     /// Serves one request. Where it has to wait, answers to earlier requests go out first.
-    async fn answer(&mut self, frame: Bytes) -> Result<(), End> {
+    async fn answer(&mut self, frame: Bytes, now: Instant) -> Result<(), End> {
         if self.login_ends.is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || ends <= Instant::now()) {
             // Few connections ever get here: the others shall not hold room for it.
             return Box::pin(self.renew_login(frame)).await;
         }
         let is_produce = frame.starts_with(&PRODUCE);
-        self.answer_all_but(if is_produce { WAITING_MAX - 1 } else { 0 }).await?;
+        let waiting_max = if is_produce { WAITING_MAX - 1 } else { 0 };
+        let has_to_wait = waiting_max < self.waiting.len();
+        self.answer_all_but(waiting_max).await?;
+        let now = if has_to_wait { Instant::now() } else { now };
+        if matches!(self.way, Way::Client) && self.cx.node.quorum.standstill.is_unsure(now) {
+            self.let_go().await?;
+            self.cx.node.quorum.standstill.caught_up(now).await;
+        }
         self.turn.more = is_produce && self.produce_follows();
         if !self.waiting.is_empty() {
             return self.answer_later(frame).await;

@@ -42,6 +42,8 @@ pub enum Command {
     },
     /// Nodes that lead too few of the partitions whose first replica they are lead them again, where they are in sync.
     BalanceLeaders,
+    /// Changes nothing. That it is answered shows that its controller still is the one.
+    Confirm,
     /// New topics.
     CreateTopics {
         /// The topics.
@@ -110,7 +112,8 @@ impl Command {
             | Command::CreatePartitions { validate_only, .. } => !validate_only,
             // Not those that are made on demand: they are asked for until they are there.
             Command::CreateTopics { topics, validate_only } => !validate_only && topics.iter().any(|topic| topic.sending.is_some()),
-            Command::Reassign { .. }
+            Command::Confirm
+            | Command::Reassign { .. }
             | Command::ElectLeaders { .. }
             | Command::DeleteTopics { .. }
             | Command::AlterCredentials { .. }

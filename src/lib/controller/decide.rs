@@ -67,6 +67,7 @@ pub fn decide(image: &ClusterImage, command: &Command, rules: &mut Rules<'_>) ->
         Command::Reassign { partitions, replication_may_change } => {
             Reply::Reassigned(reassign::partitions(image, partitions, *replication_may_change, rules, &mut records))
         }
+        Command::Confirm => Reply::Broker(Ok(())),
         Command::BalanceLeaders => Reply::Balanced { moved_count: elect::balance(image, rules, &mut records) },
         Command::CreateTopics { topics, .. } => Reply::Created(create::topics(image, topics, rules, &mut records)),
         Command::DeleteTopics { topics, by_operator } => {
@@ -125,6 +126,7 @@ fn is_validation(command: &Command) -> bool {
         | Command::AlterPartitions { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
+        | Command::Confirm
         | Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds

@@ -14,7 +14,7 @@ use super::refusal::Refusal;
 pub enum Reply {
     /// To RegisterBroker: the epoch of this registration.
     Registered(Result<BrokerEpoch, Refusal>),
-    /// To UnfenceBroker, FenceBroker, BeginShutdown, EndShutdown and UnregisterBroker.
+    /// To UnfenceBroker, FenceBroker, BeginShutdown, EndShutdown, UnregisterBroker and Confirm.
     Broker(Result<(), Refusal>),
     /// To AlterPartitions: each change with the partition as it is then, or why it is not; or why none of them was looked at.
     IsrAnswered(Result<Vec<IsrAnswer>, Refusal>),

@@ -39,6 +39,7 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
         | Command::AlterPartitions { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
+        | Command::Confirm
         | Command::DeleteTopics { .. }
         | Command::CreatePartitions { .. }
         | Command::ElectLeaders { .. }

@@ -309,6 +309,7 @@ fn to_request(command: &Command) -> Option<ControlRequest> {
         | Command::UnregisterBroker { .. }
         | Command::Reassign { .. }
         | Command::BalanceLeaders
+        | Command::Confirm
         | Command::CreateTopics { .. }
         | Command::DeleteTopics { .. }
         | Command::CreatePartitions { .. }

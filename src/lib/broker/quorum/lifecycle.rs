@@ -37,6 +37,10 @@ const AGAIN: Duration = Duration::from_millis(50);
 const WAITING_TOLD_AFTER: Duration = Duration::from_secs(5);
 /// In how many steps the length of a session is counted.
 const SESSION_STEPS: u32 = 10;
+/// A shorter time in which the process did not run is no standstill, however short sessions are.
+const STANDSTILL_MIN: Duration = Duration::from_millis(500);
+/// How long clients wait after a standstill for a word of the controller.
+const CATCH_UP_MAX: Duration = Duration::from_secs(3);
 /// For so many lengths of a session a partition whose replicas here are empty waits for one that is away.
 const HEIR_SESSIONS_MAX: u32 = 5;
 /// How long a leaving node waits for others to lead what it led, and for another controller.
@@ -203,6 +207,7 @@ pub async fn beats(node: Arc<Node>) {
     tokio::select! {
         () = beats_sent(&node, &silence) => (),
         () = beats_missed(&node, &silence) => (),
+        () = standstills(&node, &silence) => (),
     }
 }
 
@@ -228,10 +233,18 @@ async fn beats_sent(node: &Arc<Node>, silence: &AtomicU32) {
         }
         let role = node.quorum.roles.role();
         let (sent, before) = (Instant::now(), silence.load(Ordering::Relaxed));
+        let intent = fitness.intent(node);
+        let reported = async {
+            // It would answer itself as the controller that it was.
+            if role.i_lead && node.quorum.standstill.is_unsure(sent) {
+                node.control(Command::Confirm).await?;
+            }
+            report(node, life, intent).await
+        };
         // What comes of it is seen in the image; a report that gets lost is followed by another. The way to the controller and back may take
         // longer than the interval.
         tokio::select! {
-            told = tokio::time::timeout(round_max, report(node, life, fitness.intent(node))) => {
+            told = tokio::time::timeout(round_max, reported) => {
                 if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
                     let (every, session) = pace(node);
                     *node.quorum.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent..sent + every + session, index));
@@ -271,6 +284,39 @@ async fn beats_missed(node: &Node, silence: &AtomicU32) {
             if !is_cut_off && node.quorum.roles.role().leader.is_none() && !std::mem::replace(&mut is_told, true) {
                 node.partitions.notices().happened(&Incident::NoController);
             }
+        }
+    }
+}
+
+/// Keeps clients waiting after half a session in which the process did not run, until the node knows what was decided meanwhile. One that
+/// hears nothing, and has missed a whole session by then, is cut off.
+async fn standstills(node: &Node, silence: &AtomicU32) {
+    let mut now = Instant::now();
+    loop {
+        let (ran, session) = (now, pace(node).1);
+        let standstill = (session / 2).max(STANDSTILL_MIN);
+        node.quorum.standstill.set_sure_until(now + standstill);
+        // A moment at which it stood still, and when it went on.
+        let mut missed = None;
+        let mut rest = standstill / 2;
+        loop {
+            tokio::time::sleep(rest).await;
+            let sure_until = std::mem::replace(&mut now, Instant::now()) + standstill;
+            if sure_until < now {
+                missed = Some((sure_until, now));
+            }
+            let Some((moment, went_on)) = missed else { break };
+            if node.knows_all_before(moment) || !may_be_outvoted(node, |id| !node.peers.is_dead(id)) {
+                break;
+            }
+            if went_on + CATCH_UP_MAX <= now {
+                if ran + session <= now {
+                    silence.fetch_max(SESSION_STEPS, Ordering::Relaxed);
+                    note_cut_off(node, true);
+                }
+                break;
+            }
+            rest = AGAIN / 10;
         }
     }
 }

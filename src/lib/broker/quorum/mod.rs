@@ -11,6 +11,7 @@ mod entry;
 mod fitness;
 mod lifecycle;
 mod roles;
+mod standstill;
 
 pub use asking::ControlError;
 pub use driver::Unavailable;
@@ -73,6 +74,8 @@ pub struct QuorumHandle {
     life: Mutex<Option<BrokerLife>>,
     /// Whether the controller may have given this node's leaderships away without its knowledge.
     cut_off: watch::Sender<bool>,
+    /// The same for a process that stood still.
+    pub(super) standstill: standstill::Standstill,
     /// The length of a session at the controller that answered last, in milliseconds; 0 where that is this node, or it has not said.
     granted_ms: AtomicU64,
     /// The last report that was answered: from when it was sent until when that is recent, and how far the controller was then.
@@ -128,6 +131,7 @@ impl QuorumHandle {
             incarnation,
             life: Mutex::default(),
             cut_off: watch::channel(false).0,
+            standstill: standstill::Standstill::new(),
             granted_ms: AtomicU64::new(0),
             answered: Mutex::default(),
             stops: AtomicBool::new(false),
