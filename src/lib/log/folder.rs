@@ -5,7 +5,7 @@
 //! `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint`: a line `0` (version), a line with
 //! the number of entries, then a line `TOPIC PARTITION OFFSET` for each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
@@ -15,7 +15,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use super::Removal;
-use crate::os::{LockFile, ReadMap, boot_id, even_if_full, make_private, read_if_sound, replace_file, sync_all, sync_folder, write_file};
+use crate::os::{
+    LockFile, ReadMap, boot_id, even_if_full, make_private, mounting_of, read_if_sound, replace_file, sync_all, sync_folder, write_file,
+};
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 
@@ -86,13 +88,17 @@ fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
     fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-/// What `klog-boot` says while neither the machine nor the folder is another one. The number of a folder that was removed is given out again, so its
-/// birth counts too, where the file system knows it.
-fn boot_note(path: &Path) -> Result<String, FolderError> {
+/// What `klog-boot` says while neither the machine's run nor the folder is another one, and behind that while no disk of it was mounted anew. The number
+/// of a folder that was removed is given out again, so its birth counts too, where the file system knows it.
+fn boot_note(path: &Path) -> Result<[String; 2], FolderError> {
     let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
     let folder = fs::metadata(path).map_err(io_at(path))?;
     let born = folder.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    Ok(format!("{boot} {} {}", folder.ino(), born.as_nanos()))
+    // A partition's folder may be a link to another disk.
+    let links = fs::read_dir(path).into_iter().flatten().flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
+    let devices: BTreeSet<u64> = links.filter_map(|link| Some(identity_of(&link.path()).ok()?.0)).chain([folder.dev()]).collect();
+    let mountings = devices.into_iter().map(|device| format!(" {}", mounting_of(device).unwrap_or(0)));
+    Ok([format!("{boot} {} {}", folder.ino(), born.as_nanos()), mountings.collect()])
 }
 
 /// One of the four checkpoint files.
@@ -151,7 +157,9 @@ impl DataFolder {
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
-        let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| boot_note(path).is_ok_and(|now| noted.trim() == now));
+        // Earlier versions noted no disks.
+        let is_true = |noted: &str| boot_note(path).is_ok_and(|now| noted == now.concat() || noted == now[0]);
+        let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| is_true(noted.trim()));
         let shutdown = match path.join(CLEAN).exists() {
             true => Shutdown::Clean,
             false if same_boot() => Shutdown::ProcessDied,
@@ -252,7 +260,7 @@ impl DataFolder {
     /// The last run's mark goes, this run's comes: to be called when all logs are open, before the first append. Until then a process that
     /// dies leaves the folder as it found it, so that the next start recovers as much as this one.
     pub fn begin(&self) -> Result<(), FolderError> {
-        let boot = boot_note(&self.path)?;
+        let boot = boot_note(&self.path)?.concat();
         let path = self.path.join(BOOT);
         even_if_full(write_file, &path, boot.as_bytes()).map_err(io_at(&path))?;
         let _ = fs::remove_file(self.path.join(OPENING));
@@ -395,6 +403,16 @@ mod tests {
         assert!(folder.is_failing());
         drop(folder);
         assert_eq!(start().shutdown(), Shutdown::PowerLost);
+    }
+
+    #[test]
+    fn a_disk_that_was_mounted_anew_is_read_anew() {
+        let path = tempfile::tempdir().expect("a folder");
+        let [folder, disks] = boot_note(path.path()).expect("is there");
+        for (noted, shutdown) in [(&*disks, Shutdown::ProcessDied), (" 1", Shutdown::PowerLost), ("", Shutdown::ProcessDied)] {
+            fs::write(path.path().join(BOOT), format!("{folder}{noted}")).expect("writes");
+            assert_eq!(DataFolder::open(path.path()).expect("opens").shutdown(), shutdown, "{noted}");
+        }
     }
 
     /// It may be older than what the node has acknowledged since, and its files are of different moments.

@@ -109,7 +109,7 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Names this run of the machine: while it is the same, no page that was written to a file has been lost.
+/// Names this run of the machine: while it is the same, no page that was written to a file has been lost, unless its file system was mounted anew.
 pub fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }

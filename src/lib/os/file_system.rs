@@ -1,5 +1,10 @@
 //! What the file system under a file does with writes, as far as that decides how it is written best. Must never know what is written.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use nix::sys::stat::{major, minor};
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs};
 use nix::sys::utsname::uname;
 
@@ -21,6 +26,18 @@ impl LogFile {
         let (Ok(stat), Ok(system)) = (fstatfs(&self.file), uname()) else { return false };
         takes_large_folios(stat.filesystem_type(), &system.release().to_string_lossy())
     }
+}
+
+/// A number that is another each time the file system on that device (`st_dev`) is mounted anew, and the same under each further name of it, as in
+/// containers: that of its folder in `/sys/fs`. `None` where it has none there. A volume that was torn away takes its page cache along.
+pub fn mounting_of(device: u64) -> Option<u64> {
+    mounting_in(Path::new("/sys"), device)
+}
+
+fn mounting_in(sys: &Path, device: u64) -> Option<u64> {
+    let block = fs::read_link(sys.join(format!("dev/block/{}:{}", major(device), minor(device)))).ok()?;
+    let name = block.file_name()?;
+    ["ext4", "xfs", "f2fs"].into_iter().find_map(|kind| Some(fs::metadata(sys.join("fs").join(kind).join(name)).ok()?.ino()))
 }
 
 /// A container's own layers go by their own name, but say how many inodes the file system under them can have: btrfs has no number for that.
@@ -54,6 +71,22 @@ mod tests {
         for (kind, inodes_max, want) in table {
             assert_eq!(copies_on_write(kind, inodes_max), want, "{kind:?} {inodes_max}");
         }
+    }
+
+    #[test]
+    fn each_mounting_has_its_number() {
+        let sys = tempfile::tempdir().expect("a folder");
+        let (sys, device) = (sys.path(), nix::sys::stat::makedev(7, 3));
+        fs::create_dir_all(sys.join("dev/block")).expect("is made");
+        std::os::unix::fs::symlink("../../devices/virtual/block/loop3", sys.join("dev/block/7:3")).expect("links");
+        assert_eq!(mounting_in(sys, device), None);
+        let [first, second] = ["before", "last"].map(|name| {
+            fs::create_dir_all(sys.join("fs/xfs/loop3")).expect("is made");
+            let mounting = mounting_in(sys, device);
+            fs::rename(sys.join("fs"), sys.join(name)).expect("is moved");
+            mounting.expect("is mounted")
+        });
+        assert_ne!(first, second);
     }
 
     #[test]

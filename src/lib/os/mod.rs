@@ -22,6 +22,7 @@ pub use durable::{
     remove_tree, replace_file, sync_all, sync_folder, write_file,
 };
 pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
+pub use file_system::mounting_of;
 pub use listener::{accept_unpaced, inherited_listener};
 pub use map::ReadMap;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
