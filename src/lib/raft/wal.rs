@@ -125,6 +125,8 @@ impl<D: Disk> Wal<D> {
             wal.mending = (!bytes.is_empty()).then_some(Mending::Cut);
             return Ok((wal, fresh.with_snapshot(snapshot)));
         };
+        // The process before may have died between a write and its sync, and this one is about to say that it has those entries.
+        wal.disk.sync(LOG).map_err(io)?;
         let base = kept.base;
         if snapshot.as_ref().map_or(BEGINNING.index, |snapshot| snapshot.get_metadata().index) < base.index {
             return Err(RaftError::NoSnapshot);

@@ -142,6 +142,16 @@ fn a_failed_sync_is_the_end() {
 }
 
 #[test]
+fn what_a_dead_process_has_not_synced_is_safe_before_it_counts() {
+    let world = three();
+    let disk = &world.nodes[&1].disk;
+    disk.0.borrow_mut().durable.clear();
+    // One that does not elect itself, and so writes nothing.
+    Quorum::open(disk.clone(), QuorumConfig { me: id(2), ..config() }).expect("opens");
+    assert_eq!(disk.0.borrow().durable.get(LOG), disk.0.borrow().seen.get(LOG));
+}
+
+#[test]
 fn a_snapshot_that_finds_no_room_is_done_without() {
     for file in [SNAPSHOT_FILE, LOG] {
         let mut world = three();
