@@ -73,6 +73,8 @@ pub(super) enum Notice {
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
     Crowded(usize),
+    #[error("cannot listen on {address} again ({why}): no new client is taken until it can, and whoever has that port gets them")]
+    Deaf { address: std::net::SocketAddr, why: String },
 }
 
 /// What a log was to be when the system refused.

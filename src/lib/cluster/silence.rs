@@ -5,11 +5,13 @@ use std::io;
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
+use nix::sys::socket::{getsockopt, sockopt};
 use rustix::process::{PTracer, PidfdGetfdFlags, pidfd_getfd, set_ptracer};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::process::{Life, Process};
 use super::{Cluster, ClusterError, ClusterState, State, ports, probe, spawn};
+use crate::os::stop_listening;
 use crate::types::BrokerId;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
@@ -77,8 +79,9 @@ fn close_clients(process: &Process, of_clients: &[u16]) -> io::Result<()> {
         let socket = TcpStream::from(pidfd_getfd(&handle, descriptor, PidfdGetfdFlags::empty())?);
         // Listeners have the lowest numbers, so nobody comes back in between. A socket of another family has no such address.
         if socket.local_addr().is_ok_and(|local| of_clients.contains(&local.port())) {
+            let is_listener = getsockopt(&socket, sockopt::AcceptConn) == Ok(true);
             // One that its client has closed meanwhile is what was wanted.
-            socket.shutdown(Shutdown::Both).unwrap_or_default();
+            if is_listener { stop_listening(&socket) } else { socket.shutdown(Shutdown::Both) }.unwrap_or_default();
         }
     }
     Ok(())

@@ -23,7 +23,7 @@ pub use durable::{
 };
 pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
 pub use file_system::mounting_of;
-pub use listener::{accept_unpaced, inherited_listener};
+pub use listener::{accept_unpaced, inherited_listener, listen_again, stop_listening};
 pub use map::ReadMap;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use owner::{check_not_planted, make_private};

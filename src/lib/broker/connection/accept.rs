@@ -10,8 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::sys::socket::{Backlog, Shutdown, SockaddrStorage, bind, listen, setsockopt, shutdown, sockopt};
-use rustix::net::connect_unspec;
+use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
 use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -20,6 +19,7 @@ use super::super::listener::Listener;
 use super::super::node::Node;
 use super::super::notices::{Notice, Unwelcome};
 use crate::config::BrokerConfig;
+use crate::os;
 
 /// How long accepting rests after the system refused another socket, or when there are as many as there may be.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
@@ -119,7 +119,7 @@ pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc
                 continue;
             }
             None => {
-                doors.iter().for_each(|(socket, _)| _ = shutdown(socket.as_raw_fd(), Shutdown::Both));
+                doors.iter().for_each(|(socket, _)| _ = os::stop_listening(socket));
                 node.quorum.cut_off_comes_to(false).await;
                 doors.len()
             }
@@ -132,7 +132,7 @@ pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc
             }
         };
         for (socket, listener) in doors.split_off(doors.len() - closed_count) {
-            let Ok(again) = listen_again(socket).await else { return };
+            let Ok(again) = listen_again(&node, socket).await else { return };
             doors.push_back((again, listener));
         }
     }
@@ -170,18 +170,11 @@ async fn pace(node: &Node) {
 }
 
 /// The same socket at the same address. The runtime gets it anew, for to its mind it has ended for good.
-async fn listen_again(listener: TcpListener) -> io::Result<TcpListener> {
+async fn listen_again(node: &Node, listener: TcpListener) -> io::Result<TcpListener> {
     let address = listener.local_addr()?;
     let socket = listener.into_std()?;
-    // One that was shut down twice, by this node and by who paused it, would hand that down to every connection.
-    let _ = connect_unspec(&socket);
-    let again = || {
-        // A port that the system had chosen was given back, and any other is still bound.
-        bind(socket.as_raw_fd(), &SockaddrStorage::from(address))
-            .or_else(|error| if error == Errno::EINVAL { Ok(()) } else { Err(error) })?;
-        listen(&socket, Backlog::MAXALLOWABLE)
-    };
-    while again().is_err() {
+    while let Err(error) = os::listen_again(&socket, address) {
+        node.partitions.notices().add(&Notice::Deaf { address, why: error.to_string() });
         tokio::time::sleep(ACCEPT_REST).await;
     }
     TcpListener::from_std(socket)
