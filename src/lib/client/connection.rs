@@ -18,7 +18,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::config::ClientConfig;
-use super::dial::{Weight, first_met, look_up, nowhere};
+use super::dial::{Weight, connect, first_met, look_up, nowhere};
 use super::error::ClientError;
 use super::login::{Session, Tokens};
 use super::security;
@@ -217,7 +217,7 @@ impl Connection {
     /// something else, is connected to and says nothing.
     async fn meet(at: SocketAddr, address: Arc<str>, config: Arc<ClientConfig>) -> Result<Connection, ClientError> {
         let refused = |source| ClientError::Connect { address: address.to_string(), source };
-        let stream = match tokio::time::timeout(config.connect_timeout, TcpStream::connect(at)).await {
+        let stream = match tokio::time::timeout(config.connect_timeout, connect(at)).await {
             Ok(connected) => connected.map_err(refused)?,
             Err(_) => return Err(refused(silent("no answer", config.connect_timeout))),
         };

@@ -4,6 +4,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use nix::libc::{EADDRNOTAVAIL, EAFNOSUPPORT, ECONNREFUSED, ENETUNREACH};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::ALONE_MAX;
@@ -16,6 +17,21 @@ pub(super) async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
     }
     let address = address.to_owned();
     aside("look-up", move || address.to_socket_addrs().map(Vec::from_iter)).await?
+}
+
+/// Connects to somebody else. Where nobody listens on a port of this machine, the system may choose that very one for the caller, who then talks
+/// to itself, and keeps the port from the node that is to start there.
+pub(super) async fn connect(at: SocketAddr) -> io::Result<TcpStream> {
+    unless_own(TcpStream::connect(at).await?)
+}
+
+fn unless_own(stream: TcpStream) -> io::Result<TcpStream> {
+    if stream.local_addr().ok().zip(stream.peer_addr().ok()).is_none_or(|(here, there)| here != there) {
+        return Ok(stream);
+    }
+    // After an ordinary close the port would be taken for another minute.
+    stream.set_zero_linger()?;
+    Err(io::Error::from_raw_os_error(ECONNREFUSED))
 }
 
 /// Meets whoever answers first at one of a host's addresses: one that lets us wait is not waited for alone (RFC 8305). Fails with what says most
@@ -96,5 +112,16 @@ mod tests {
         for (less, more) in [(ENETUNREACH, ECONNREFUSED), (ECONNREFUSED, EHOSTUNREACH)] {
             assert_eq!([met(&[less, more]).await, met(&[more, less]).await], [Err(Some(more)); 2]);
         }
+    }
+
+    #[tokio::test]
+    async fn who_has_met_itself_has_met_nobody() {
+        let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+        // Nobody else chooses ports at that address.
+        socket.bind("127.0.7.2:0".parse().expect("an address")).expect("binds");
+        let at = socket.local_addr().expect("is bound");
+        let met = unless_own(socket.connect(at).await.expect("meets itself"));
+        assert_eq!(met.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
+        std::net::TcpListener::bind(at).expect("the port is free");
     }
 }

@@ -21,7 +21,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::{Lane, PeerError, Refused};
-use crate::client::dial::{Weight, first_met, look_up, nowhere};
+use crate::client::dial::{Weight, connect, first_met, look_up, nowhere};
 use crate::types::{BrokerId, Uuid, limits};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
@@ -123,7 +123,7 @@ pub struct Met {
 /// Connects to a node and proves who we are. There is no deadline here: a paused node answers when it runs again.
 pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Result<Met, PeerError> {
     let connected =
-        async { first_met(look_up(address).await?, TcpStream::connect, Weight::of).await.map_err(|failed| failed.unwrap_or_else(nowhere)) };
+        async { first_met(look_up(address).await?, connect, Weight::of).await.map_err(|failed| failed.unwrap_or_else(nowhere)) };
     let mut stream = connected.await.map_err(|source| PeerError::Connect { address: address.to_owned(), source })?;
     let _ = stream.set_nodelay(true);
     let hello = encode(&Hello {
