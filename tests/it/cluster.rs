@@ -146,6 +146,15 @@ fn a_descriptor_beyond_the_limit_keeps_no_node_from_starting() {
 }
 
 #[test]
+fn what_the_caller_does_with_signals_changes_neither_the_exit_code_nor_what_nodes_hear() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = r#"grep -q 'SigBlk:.0*$' /proc/$(klog cluster status --no-headers | cut -f 2)/status && exit 7"#;
+    let mut command = Command::new("env");
+    command.args(["--ignore-signal=CHLD", "--block-signal=USR2", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1"]);
+    command.args(["--", "sh", "-c", script]).env("TMPDIR", temporary.path()).assert().code(7);
+}
+
+#[test]
 fn a_node_with_little_memory_keeps_within_it_unless_told_otherwise() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"ulimit -d 524288; exec "$0" cluster run -n 1 --set queued.max.request.bytes=777 -- \

@@ -60,6 +60,8 @@ pub async fn run(
     let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
     // ^\ is the command's, too: a JVM shows its threads, and goes on.
     let (mut quits, mut quit) = (SignalsInfo::<WithRawSiginfo>::new([SIGQUIT])?, signal(SignalKind::quit())?);
+    // Where our caller has that ignored, the system would keep no exit code for us.
+    let _children = signal(SignalKind::child())?;
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
     let mut child = command

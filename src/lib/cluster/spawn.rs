@@ -12,6 +12,7 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
+use nix::sys::signal::SigSet;
 
 use super::ports::Bound;
 use super::process::{self, Process};
@@ -61,7 +62,9 @@ pub fn spawn(start: &Start<'_>, state: &ClusterState, node: &NodeState, clients:
             files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
         }
         let mut attributes = PosixSpawnAttr::init()?;
-        attributes.set_flags(own_session())?;
+        // What our caller holds back, a node would never hear: SIGTERM, for one.
+        attributes.set_sigmask(&SigSet::empty())?;
+        attributes.set_flags(own_session() | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
         let words = c_strings(arguments(state, node).iter().map(OsString::as_os_str))?;
         let environment = environment(start, state);
         let environment = c_strings(environment.iter().map(OsString::as_os_str))?;
