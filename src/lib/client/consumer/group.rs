@@ -334,11 +334,16 @@ impl Group {
     /// does not answer.
     async fn silence_of(&self, coordinator: BrokerId) -> ClientError {
         let request = MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let (began, config) = (Instant::now(), self.client.config());
         loop {
             tokio::time::sleep(self.board.config.heartbeat_interval).await;
             if let Err(error) = self.client.call(coordinator, &request).await {
                 self.client.fell_silent(coordinator);
                 return error;
+            }
+            // No refusal takes so long: it waits for other members, and what went wrong before is over.
+            if config.request_timeout.min(config.api_timeout / 2) <= began.elapsed() {
+                self.board.state().group_trouble = None;
             }
         }
     }
@@ -607,6 +612,20 @@ mod tests {
     async fn a_coordinator_that_gives_other_answers_is_waited_for() {
         let says: Says = |api, heard| (api != ApiKey::JoinGroup || 5 < since_join(heard)).then_some(ErrorCode::None);
         assert!(join(says, LONG).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_join_that_waits_for_others_is_in_no_trouble() {
+        let broker = Broker::start(|api, _| (api != ApiKey::JoinGroup).then_some(ErrorCode::None)).await;
+        let client =
+            broker.client(|config| (config.api_timeout, config.consumer.heartbeat_interval) = (Duration::ZERO, Duration::from_millis(1)));
+        let board = Arc::new(Board::new(client.config().consumer.clone()));
+        board.state().group_trouble = Some((Instant::now(), ClientError::Usage("is over")));
+        let mut group = Group::new(client, Arc::clone(&board), "g".to_owned(), Wanted::Topics(BTreeSet::new()));
+        tokio::select! {
+            _ = group.join_once() => panic!("is held back"),
+            () = broker.hears(ApiKey::Metadata, 4) => assert!(board.state().group_trouble.is_none()),
+        }
     }
 
     #[tokio::test]
