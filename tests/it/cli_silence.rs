@@ -17,7 +17,7 @@ use nix::unistd::Pid;
 use crate::place::{Did, Place};
 use crate::raw::Raw;
 use crate::replication::write;
-use crate::support::{LONG, Node, until, with_own_mounts};
+use crate::support::{LONG, LONG_SESSION, Node, until, with_own_mounts};
 
 /// Enough on a busy machine, and far less than the minute and more that retries could take.
 const SOON: Duration = Duration::from_secs(30);
@@ -257,4 +257,18 @@ fn who_goes_on_after_a_standstill_does_not_answer_as_the_leader_that_it_was() {
         place.cluster(&format!("resume {id}")).good();
         assert_eq!(old.read::<ProduceRequest>(9).unwrap().map(|(_, response)| code(response)), Some(ErrorCode::NotLeaderOrFollower));
     }
+}
+
+/// Where sessions are as long as Kafka's, it is named for seconds, as a coordinator and as the controller.
+#[test]
+fn one_that_has_just_begun_to_stand_still_fails_nothing_that_the_others_can_do() {
+    let place = Place::new();
+    place.cluster(&format!("up -d --port auto --set {LONG_SESSION}")).good();
+    place.words("topic create t").good();
+    (1..=10).for_each(|id| place.produce(&format!("t --txn x{id}"), "x"));
+    let id = until("there is a controller", LONG, || (1..=3).find(|id| place.status()["nodes"][id - 1]["role"] == "controller"));
+    place.cluster(&format!("pause {id} --hang")).good();
+    let created = place.command(&["topic", "create", "u", "--assign", &(id % 3 + 1).to_string()]).stdout(Stdio::null()).spawn();
+    assert!(soon(&place, &["txn", "list", "--no-headers"]).stdout.contains('x'));
+    assert!(created.unwrap().wait().unwrap().success());
 }

@@ -177,12 +177,8 @@ impl Client {
             if failure.code().is_none() {
                 let _ = self.ask_metadata(Topics::None, false).await;
             }
-            // Until the cluster takes a coordinator for dead, seconds after it died, it goes on naming it. Where others can be reached that is
-            // waited for.
-            if matches!(failure, ClientError::Connect { .. }) && self.reach_once().await.is_ok() {
-                return Err(ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, Some(failure.to_string())));
-            }
-            Err(failure)
+            // Until the cluster takes a coordinator for dead, seconds after it died, it goes on naming it.
+            Err(self.unless_alone(failure, &of.to_string(), ErrorCode::CoordinatorNotAvailable).await)
         })
         .await
     }

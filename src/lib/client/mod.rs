@@ -182,6 +182,15 @@ impl Client {
         failed.map_or(Ok(()), Err)
     }
 
+    /// The failure to reach a coordinator or a controller, whose work another takes over. Where others can be reached it is told by `code`, which
+    /// is waited out.
+    async fn unless_alone(&self, failure: ClientError, subject: &str, code: ErrorCode) -> ClientError {
+        match matches!(failure, ClientError::Connect { .. }) && self.reach_once().await.is_ok() {
+            true => ClientError::broker(subject, code, Some(failure.to_string())),
+            false => failure,
+        }
+    }
+
     /// The settings.
     pub fn config(&self) -> &ClientConfig {
         &self.shared.config

@@ -1,12 +1,10 @@
 //! Consumer groups: who is in them and where they are.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
-
-use tokio::task::JoinSet;
+use std::time::Duration;
 
 use super::offsets::known_partition;
-use super::{Admin, ClientError, Coordinators, Each, Unheard, by_topic, gone_anyway};
+use super::{Admin, ClientError, Each, Unheard, by_topic, gone_anyway};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::{Coordinated, is_elsewhere};
 use crate::client::internal::GROUPS_TOPIC;
@@ -20,7 +18,7 @@ use crate::wire::api::k09_offset_fetch::{
 };
 use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
-use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup as ListedGroup};
+use crate::wire::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
 use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
 use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic};
 use crate::wire::api::k69_consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
@@ -30,8 +28,6 @@ use crate::wire::error::ErrorCode;
 const KEPT_FOR_MAX: i16 = 4;
 /// Its newest version that names topics.
 const NAMES_MAX: i16 = 9;
-/// How often groups are listed while their coordinators change.
-const LISTINGS_MAX: u32 = 5;
 
 /// Which of all topics that ever had its name a partition belongs to.
 pub(crate) type TopicIds = BTreeMap<TopicPartition, TopicId>;
@@ -270,68 +266,20 @@ impl Client {
     }
 }
 
-/// The groups that a broker coordinates. One that still reads them, or whose answer got lost, is asked again, for as long as there is patience.
-async fn groups_of(client: Client, broker: BrokerId, patience: Duration) -> Result<Vec<ListedGroup>, ClientError> {
-    let until = Instant::now() + patience;
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        let answered = Admin::ask(client.clone(), broker, ListGroupsRequest::default(), left).await;
-        let checked =
-            |response: ListGroupsResponse| ClientError::check(|| format!("broker {broker}"), response.error_code, None).map(|()| response);
-        match answered.and_then(checked) {
-            Ok(response) => return Ok(response.groups),
-            Err(error) if error.is_retriable() && !error.is_connecting() && Instant::now() + client.config().retry_backoff < until => {
-                tokio::time::sleep(client.config().retry_backoff).await;
-            }
-            Err(error) => return Err(error),
-        }
-    }
-}
-
 impl Admin {
     /// All groups, in order of name, of every coordinator that is there and answers; the others are named with their reasons.
     pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, Unheard), ClientError> {
-        let mut coordinators = self.coordinators(GROUPS_TOPIC).await?;
-        for _ in 0..LISTINGS_MAX {
-            let (groups, failed) = self.groups_at(&coordinators).await;
-            if !failed.is_empty() {
-                return Ok((groups, failed));
-            }
-            // What has moved to a broker that was asked before is in no answer.
-            let before = std::mem::replace(&mut coordinators, self.coordinators(GROUPS_TOPIC).await?);
-            if coordinators.is_led_as(&before) {
-                return Ok((groups, failed));
-            }
-        }
-        Err(ClientError::broker("the coordinators of groups keep changing", ErrorCode::NotCoordinator, None))
-    }
-
-    async fn groups_at(&self, coordinators: &Coordinators) -> (Vec<GroupListing>, Unheard) {
-        let (mut groups, mut failed) = (Vec::new(), coordinators.absent());
-        let mut asked = JoinSet::new();
-        for &broker in &coordinators.brokers {
-            let (client, patience) = (self.client.clone(), self.patience);
-            asked.spawn(async move { (broker, groups_of(client, broker, patience).await) });
-        }
-        while let Some(answered) = asked.join_next().await {
-            let found = match answered {
-                Ok((_, Ok(found))) => found,
-                Ok((broker, Err(error))) => {
-                    failed.insert(broker, error);
-                    continue;
-                }
-                Err(_) => continue,
-            };
-            groups.extend(found.into_iter().map(|group| GroupListing {
-                group: group.group_id,
-                protocol_type: group.protocol_type,
-                state: Some(group.group_state).filter(|state| !state.is_empty()),
-                kind: GroupKind::named(&group.group_type),
-            }));
-        }
+        let (parts, unheard) = self.list_at_coordinators(GROUPS_TOPIC, &ListGroupsRequest::default(), |part| part.error_code).await?;
+        let listing = |group: ListedGroup| GroupListing {
+            group: group.group_id,
+            protocol_type: group.protocol_type,
+            state: Some(group.group_state).filter(|state| !state.is_empty()),
+            kind: GroupKind::named(&group.group_type),
+        };
+        let mut groups: Vec<GroupListing> = parts.into_iter().flat_map(|(_, part)| part.groups).map(listing).collect();
         groups.sort();
         groups.dedup();
-        (groups, failed)
+        Ok((groups, unheard))
     }
 
     /// Groups and their members. A group that does not exist has the state `Dead`.

@@ -8,6 +8,7 @@ mod acls;
 mod cluster;
 mod configs;
 mod groups;
+mod listing;
 mod offsets;
 mod quorum;
 mod reassign;
@@ -19,6 +20,7 @@ pub use cluster::{ClusterInfo, LogDirInfo, PartitionSize};
 pub use configs::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym};
 pub use groups::{CommittedOffset, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata};
 pub(crate) use groups::{Membership, TopicIds};
+pub use listing::Unheard;
 pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::{Feature, QuorumInfo, QuorumMember};
 pub use reassign::Reassignment;
@@ -29,8 +31,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{Client, ClientError, PartitionInfo, Topics};
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use super::{Client, ClientError, Topics};
+use crate::types::{BrokerId, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::error::ErrorCode;
 
@@ -44,33 +46,6 @@ pub struct Admin {
 
 /// The result for one of many things.
 type Each<K, T> = Vec<(K, Result<T, ClientError>)>;
-
-/// Brokers whose share of a list is missing, and why.
-pub type Unheard = BTreeMap<BrokerId, ClientError>;
-
-/// Who is asked for a list of groups or of transactions.
-struct Coordinators {
-    brokers: Vec<BrokerId>,
-    topic: TopicName,
-    partitions: Vec<PartitionInfo>,
-}
-
-impl Coordinators {
-    /// Those that have a partition which none of the brokers leads: what is kept there is in nobody's list, and nobody says so.
-    fn absent(&self) -> Unheard {
-        let unled = self.partitions.iter().filter(|partition| partition.leader.is_none_or(|leader| !self.brokers.contains(&leader)));
-        let absent = |partition: &PartitionInfo| {
-            let tp = TopicPartition { topic: self.topic.clone(), partition: partition.index };
-            Some((*partition.in_sync.iter().chain(&partition.replicas).next()?, ClientError::NoLeader { tp }))
-        };
-        unled.rev().filter_map(absent).collect()
-    }
-
-    fn is_led_as(&self, other: &Coordinators) -> bool {
-        let lead = |partition: &PartitionInfo| (partition.leader, partition.epoch);
-        self.partitions.iter().map(lead).eq(other.partitions.iter().map(lead))
-    }
-}
 
 impl Admin {
     /// Questions to brokers that are missing or silent are tried for that long.
@@ -92,15 +67,6 @@ impl Admin {
             setting: "default.api.timeout.ms",
         };
         tokio::time::timeout(patience, client.call(broker, &request)).await.unwrap_or_else(|_| Err(late()))
-    }
-
-    /// The brokers, and who of them coordinates by the partitions of that internal topic. It is missing where nobody has needed it yet, and
-    /// for who may not see it.
-    async fn coordinators(&self, topic: &str) -> Result<Coordinators, ClientError> {
-        let topic = TopicName::new(topic)?;
-        let cluster = self.living(Topics::Named(std::slice::from_ref(&topic))).await?;
-        let partitions = cluster.topics.get(&topic).map(|topic| topic.partitions.clone()).unwrap_or_default();
-        Ok(Coordinators { brokers: cluster.brokers.keys().copied().collect(), topic, partitions })
     }
 
     fn timeout_ms(&self) -> i32 {
@@ -127,7 +93,8 @@ impl Admin {
         let unsure = AtomicBool::new(false);
         let once = async || {
             let was_unsure = unsure.load(Ordering::Relaxed);
-            let called = match self.client.cluster().controller {
+            let asked = self.client.cluster().controller;
+            let called = match asked {
                 Some(controller) => self.client.call_noting(controller, request, &unsure).await,
                 None => {
                     // Several may be tried, and any of them may pass it on.
@@ -139,7 +106,13 @@ impl Admin {
                 // The controller that we know may be gone, and another in its place.
                 self.client.ask_metadata(Topics::None, false).await?;
             }
-            let response = called?;
+            let response = match called {
+                // The wait for one that is silent may have taken all the time that is given to reaching anybody.
+                Err(error) if self.client.cluster().controller.is_some_and(|now| Some(now) != asked) => {
+                    return Err(self.client.unless_alone(error, R::KEY.name(), ErrorCode::NotController).await);
+                }
+                called => called?,
+            };
             if moved(&response) {
                 // One that lost its office amid the change may have had it committed.
                 self.client.ask_metadata(Topics::None, false).await?;

@@ -8,7 +8,6 @@ use super::{Admin, ClientError, Does, Each, Unheard, by_topic};
 use crate::client::coordinator::Coordinated;
 use crate::client::error::is_retriable;
 use crate::client::internal::TRANSACTIONS_TOPIC;
-use crate::client::{Lane, Target};
 use crate::types::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::api::k27_write_txn_markers::{
@@ -89,22 +88,9 @@ impl TransactionInfo {
 }
 
 impl Admin {
-    /// Transactional ids of every coordinator that is there, in order, and the others. Fails where one does not answer, and with
+    /// Transactional ids, in order, of every coordinator that is there and answers; the others are named with their reasons. Fails with
     /// [`ClientError::Unsupported`] where a broker cannot filter by time.
     pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<(Vec<TransactionListing>, Unheard), ClientError> {
-        let list = async || {
-            let coordinators = self.coordinators(TRANSACTIONS_TOPIC).await?;
-            let listed = self.transactions_of(&coordinators.brokers, filter).await?;
-            // What has moved to a broker that was asked before is in no answer.
-            match self.coordinators(TRANSACTIONS_TOPIC).await?.is_led_as(&coordinators) {
-                true => Ok((listed, coordinators.absent())),
-                false => Err(ClientError::broker("the coordinators of transactions", ErrorCode::NotCoordinator, None)),
-            }
-        };
-        self.client.retry("ListTransactions", list).await
-    }
-
-    async fn transactions_of(&self, brokers: &[BrokerId], filter: &TransactionFilter) -> Result<Vec<TransactionListing>, ClientError> {
         let duration = |longest: Duration| i64::try_from(longest.as_millis()).unwrap_or(i64::MAX);
         let request = ListTransactionsRequest {
             state_filters: filter.states.clone(),
@@ -112,10 +98,12 @@ impl Admin {
             duration_filter: filter.open_longer_than.map_or(-1, duration),
             ..ListTransactionsRequest::default()
         };
+        let (parts, mut unheard) = self.list_at_coordinators(TRANSACTIONS_TOPIC, &request, |part| part.error_code).await?;
+        if let Some((_, error)) = unheard.extract_if(.., |_, error| matches!(error, ClientError::Unsupported { .. })).next() {
+            return Err(error);
+        }
         let mut listed = Vec::new();
-        for &broker in brokers {
-            let response = self.client.connection(Target::Broker(broker), Lane::General).await?.call(&request).await?;
-            ClientError::check(|| format!("broker {broker}"), response.error_code, None)?;
+        for (broker, response) in parts {
             // Brokers measure from the last transaction of an id, also where it has ended.
             let counts = |state: &ListedState| filter.open_longer_than.is_none() || !is_ended(&state.transaction_state);
             listed.extend(response.transaction_states.into_iter().filter(counts).map(|state| TransactionListing {
@@ -126,7 +114,7 @@ impl Admin {
             }));
         }
         listed.sort();
-        Ok(listed)
+        Ok((listed, unheard))
     }
 
     /// Transactional ids with their open transactions.

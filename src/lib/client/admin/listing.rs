@@ -1,0 +1,102 @@
+//! Lists of which each coordinator has a part: groups, transactions. Owns who is asked, and who is named as unheard; must never know what is listed.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::super::{ClientError, PartitionInfo, Topics, together};
+use super::Admin;
+use crate::types::{BrokerId, TopicName, TopicPartition};
+use crate::wire::api::Request;
+use crate::wire::error::ErrorCode;
+
+/// How often a list is asked for while its coordinators change.
+const LISTINGS_MAX: u32 = 5;
+
+/// Brokers whose share of a list is missing, and why.
+pub type Unheard = BTreeMap<BrokerId, ClientError>;
+
+/// Who is asked for a list of groups or of transactions.
+struct Coordinators {
+    brokers: Vec<BrokerId>,
+    topic: TopicName,
+    partitions: Vec<PartitionInfo>,
+}
+
+impl Coordinators {
+    /// Those that have a partition which none of the brokers leads: what is kept there is in nobody's list, and nobody says so.
+    fn absent(&self) -> Unheard {
+        let unled = self.partitions.iter().filter(|partition| partition.leader.is_none_or(|leader| !self.brokers.contains(&leader)));
+        let absent = |partition: &PartitionInfo| {
+            let tp = TopicPartition { topic: self.topic.clone(), partition: partition.index };
+            Some((*partition.in_sync.iter().chain(&partition.replicas).next()?, ClientError::NoLeader { tp }))
+        };
+        unled.rev().filter_map(absent).collect()
+    }
+
+    fn is_led_as(&self, other: &Coordinators) -> bool {
+        let lead = |partition: &PartitionInfo| (partition.leader, partition.epoch);
+        self.partitions.iter().map(lead).eq(other.partitions.iter().map(lead))
+    }
+}
+
+impl Admin {
+    /// The answers of all brokers that are there and give one, and the others with their reasons. They coordinate by the partitions of that
+    /// internal topic; `code` finds the error of an answer.
+    pub(super) async fn list_at_coordinators<R: Request + Clone>(
+        &self,
+        topic: &str,
+        request: &R,
+        code: fn(&R::Response) -> i16,
+    ) -> Result<(Vec<(BrokerId, R::Response)>, Unheard), ClientError> {
+        let mut coordinators = self.coordinators(topic).await?;
+        for _ in 0..LISTINGS_MAX {
+            let (mut parts, mut unheard) = (Vec::new(), coordinators.absent());
+            let asked = coordinators.brokers.clone().into_iter().map(|broker| self.part_of(broker, request, code));
+            for (broker, answered) in coordinators.brokers.iter().zip(together(asked).await) {
+                match answered {
+                    Ok(response) => parts.push((*broker, response)),
+                    Err(error) => drop(unheard.insert(*broker, error)),
+                }
+            }
+            if !unheard.is_empty() {
+                return Ok((parts, unheard));
+            }
+            // What has moved to a broker that was asked before is in no answer.
+            let before = std::mem::replace(&mut coordinators, self.coordinators(topic).await?);
+            if coordinators.is_led_as(&before) {
+                return Ok((parts, unheard));
+            }
+        }
+        Err(ClientError::broker(format!("the leaders of {topic} keep changing"), ErrorCode::NotCoordinator, None))
+    }
+
+    /// One that still reads its part, or whose answer got lost, is asked again, for as long as there is patience.
+    async fn part_of<R: Request + Clone>(
+        &self,
+        broker: BrokerId,
+        request: &R,
+        code: fn(&R::Response) -> i16,
+    ) -> Result<R::Response, ClientError> {
+        let (until, rest) = (Instant::now() + self.patience, self.client.config().retry_backoff);
+        loop {
+            let left = until.saturating_duration_since(Instant::now());
+            let answered = Admin::ask(self.client.clone(), broker, request.clone(), left).await;
+            match answered.and_then(|response| ClientError::check(|| format!("broker {broker}"), code(&response), None).map(|()| response))
+            {
+                Err(error) if error.is_retriable() && !error.is_connecting() && Instant::now() + rest < until => {
+                    tokio::time::sleep(rest).await
+                }
+                answered => return answered,
+            }
+        }
+    }
+
+    /// The brokers, and who of them coordinates by the partitions of that internal topic. It is missing where nobody has needed it yet, and
+    /// for who may not see it.
+    async fn coordinators(&self, topic: &str) -> Result<Coordinators, ClientError> {
+        let topic = TopicName::new(topic)?;
+        let cluster = self.living(Topics::Named(std::slice::from_ref(&topic))).await?;
+        let partitions = cluster.topics.get(&topic).map(|topic| topic.partitions.clone()).unwrap_or_default();
+        Ok(Coordinators { brokers: cluster.brokers.keys().copied().collect(), topic, partitions })
+    }
+}
