@@ -87,6 +87,17 @@ fn members_share_partitions_and_every_record_comes_once() {
     assert_eq!(read, (1..=300).collect::<Vec<u32>>());
 }
 
+/// At first the group gives it what it had before.
+#[test]
+fn who_reads_to_an_end_waits_for_all_of_its_share() {
+    let node = Node::start_with(&["--set", "group.consumer.assignment.interval.ms=3000"]);
+    ok(&node, &["produce", "a"], b"1\n");
+    ok(&node, &["produce", "b"], b"2\n");
+    let member = ["-g", "g", "--protocol", "consumer", "--instance-id", "i", "-e"];
+    check(&node, &[&["consume", "a"][..], &member].concat(), "1\n");
+    check(&node, &[&["consume", "a", "b"][..], &member].concat(), "2\n");
+}
+
 #[test]
 fn topics_of_a_pattern_are_found_by_the_coordinator() {
     let node = Node::start();

@@ -50,7 +50,7 @@ pub(super) struct Member {
     ids: Ids,
     /// What the coordinator wants us to have, until it is so.
     target: Option<Vec<ResponseTopicPartition>>,
-    /// The caller knows what it has.
+    /// The caller knows that what it has is all that it gets.
     told: bool,
     joined: Instant,
     /// The coordinator may not have what we said last.
@@ -139,7 +139,7 @@ impl Member {
             Some(target) => self.take_over(target).await,
             None => {
                 self.board.regain(&self.client.cluster());
-                let is_new = !self.told && self.joined.elapsed() <= 2 * self.interval;
+                let is_new = !self.told && self.owned.is_empty() && self.joined.elapsed() <= 2 * self.interval;
                 if !self.told && !is_new && self.is_settled().await {
                     self.told = true;
                     self.board.tell(Event::Assigned(BTreeSet::new()));
@@ -182,7 +182,8 @@ impl Member {
         self.owned.extend(added);
         self.ids = ids;
         if !read.is_empty() {
-            self.told = true;
+            // It may be a part: what a dead member has comes later, and so does what a static one has not had before.
+            self.told = false;
             let mut state = self.board.state();
             for tp in &read {
                 state.add_of(tp, Position::Committed, self.ids.get(&tp.topic).copied());

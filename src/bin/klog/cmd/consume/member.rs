@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, CommittedOffset, Isolation, OffsetSpec, Position, Topics};
+use klog::client::{ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -102,7 +102,10 @@ impl Reading<'_> {
             }
         }
         self.ours.extend(tps.iter().cloned());
-        plan.joined();
+        // Who ends with its share has to have all of that.
+        if tps.is_empty() || !plan.has_end() || self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic {
+            plan.joined();
+        }
         self.talk.explain(format!("assigned {}", tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")));
         Ok(())
     }
