@@ -378,7 +378,12 @@ fn what_a_file_says_is_the_topics_own() {
 fn a_dry_run_promises_nothing_that_cannot_be() {
     let node = Node::start();
     ok(&node, &["topic", "create", "big", "-c", "cleanup.policy=compact"], b"");
-    for (words, code, said) in [("trim big -o end", 1, "cleanup.policy=compact"), ("delete -r b)|(z", 2, "not a regular expression")] {
+    ok(&node, &["group", "reset", "g", "-t", "big", "--to", "0", "-y"], b"");
+    for (words, code, said) in [
+        ("trim __consumer_offsets -o end", 1, "their own"),
+        ("trim big -o end", 1, "cleanup.policy=compact"),
+        ("delete -r b)|(z", 2, "not a regular expression"),
+    ] {
         let output = klog(&node, &format!("topic {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
         assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
     }

@@ -7,6 +7,7 @@ use klog::types::{Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::place::{self, Ends};
+use crate::cmd::settings::policy_of;
 use crate::exit::Failure;
 use crate::flags::{self, text};
 use crate::output::Talk;
@@ -24,6 +25,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let topic = text(matches, "topic").unwrap_or_default();
     let tps = place::partitions_of(&session, topic, flags::partitions(matches, "partitions")?.as_ref())?;
+    if tps.iter().any(|tp| tp.topic.is_internal()) {
+        let failure = Failure::failed("INVALID_TOPIC_EXCEPTION", format!("brokers do not trim '{topic}': it is their own"));
+        return Err(failure.hint("they compact it; klog group delete takes a group's positions away").into());
+    }
     let policy = cleanup_policy(&session, topic);
     refuse_compacted(&policy, topic)?;
     let mut ends = Ends::read(&session, &tps)?;
@@ -88,8 +93,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Nothing where the settings cannot be read.
 fn cleanup_policy(session: &Session, topic: &str) -> String {
-    let mut entries = session.topic_settings(topic).into_iter().flatten();
-    entries.find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value).unwrap_or_default()
+    policy_of(&session.topic_settings(topic).unwrap_or_default()).to_owned()
 }
 
 /// Brokers refuse that too, but do not say why, nor in a dry run.
