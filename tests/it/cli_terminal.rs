@@ -179,29 +179,29 @@ fn a_cluster_in_the_foreground_shows_what_its_nodes_do() {
 
 #[test]
 fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
-    let node = Node::start();
-    let klog = |words: &str| drop(ok(&node, &words.split(' ').collect::<Vec<_>>(), b"a\nb\n"));
+    let place = Place::with_nodes(2);
+    let klog = |words: &str| match words.strip_prefix("produce ") {
+        Some(topic) => place.produce(topic, "a\nb"),
+        None => drop(place.words(words).good()),
+    };
     klog("produce t");
+    klog("topic create r --assign 1:2");
     klog("group reset g -t t --to earliest -y");
-    klog("topic create other");
-    let remade = ["topic delete t -y", "produce t"];
-    for (asks, meanwhile, says, code) in [
-        ("group reset g --to +1", &["consume t -g g -e"][..], "was open", 1),
-        ("group reset new -t t --to latest", &remade, "was open", 1),
-        ("topic trim t -o end", &remade, "was open", 1),
-        ("topic delete t", &remade, "was open", 1),
-        ("topic delete -r oth.*", &remade, "deleted", 0),
+    for (asks, meanwhile) in [
+        ("group reset g --to +1", &["consume t -g g -e"][..]),
+        ("group delete g", &["group reset g --to earliest -y"]),
+        ("topic replicas r -r 1", &["topic replicas r --assign 2:1 -y"]),
+        ("topic trim t -o end", &["topic delete t -y", "produce t"]),
+        ("topic delete t", &["topic delete t -y", "produce t"]),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["-b", node.address()]).args(asks.split(' '));
-        let mut asking = Terminal::start(command);
+        let mut asking = Terminal::start(place.command(&asks.split(' ').collect::<Vec<_>>()));
         asking.shows("[y/N]");
         meanwhile.iter().for_each(|words| klog(words));
         asking.press("y\n");
-        asking.shows(says);
-        assert_eq!(asking.ended(), Some(code), "{asks}");
+        asking.shows("was open");
+        assert_eq!(asking.ended(), Some(1), "{asks}");
     }
-    assert_eq!(ok(&node, &["consume", "t", "-e"], b""), b"a\nb\n");
+    assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
 }
 
 #[test]

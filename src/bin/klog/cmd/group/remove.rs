@@ -1,7 +1,7 @@
 //! `klog group delete`, `forget` and `kick`.
 
 use clap::ArgMatches;
-use klog::client::{ClientError, ErrorCode, GroupMember};
+use klog::client::{ClientError, ErrorCode, GroupMember, together};
 use klog::types::{TopicName, TopicPartition};
 use serde_json::json;
 
@@ -31,7 +31,15 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
         }
     } else if !groups.is_empty() {
-        session.confirm(talk, &format!("Delete {} with all that was committed?", groups.join(", ")), matches.get_flag("yes"))?;
+        let yes = matches.get_flag("yes");
+        let (admin, watched) = (session.client.admin(), if yes { &[] } else { &groups[..] });
+        let positions = || session.wait(together(watched.iter().map(async |group| admin.group_offsets(group, None).await.ok())));
+        let before = positions();
+        session.confirm(talk, &format!("Delete {} with all that was committed?", groups.join(", ")), yes)?;
+        let mut both = before.into_iter().zip(positions()).zip(watched);
+        if let Some((_, group)) = both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now) {
+            return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
+        }
         for (group, outcome) in session.wait(session.client.admin().delete_groups(&groups))? {
             match outcome {
                 Ok(()) => report.add(vec![group.clone(), "deleted".into()], json!({ "group": group, "deleted": true })),

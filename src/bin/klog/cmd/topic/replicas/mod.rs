@@ -207,7 +207,15 @@ fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk:
 }
 
 fn confirm(session: &Session, question: &str, moves: &[Move], matches: &ArgMatches, talk: Talk) -> Result<(), Failure> {
-    session.confirm_about(talk, question, matches.get_flag("yes"), &moves.iter().map(|each| each.tp.topic.as_str()).collect())
+    let (yes, before) = (matches.get_flag("yes"), session.client.cluster());
+    session.confirm_about(talk, question, yes, &moves.iter().map(|each| each.tp.topic.as_str()).collect())?;
+    let now = session.client.cluster();
+    let has_moved =
+        |each: &&Move| before.partition(&each.tp).zip(now.partition(&each.tp)).is_some_and(|(was, is)| was.replicas != is.replicas);
+    match moves.iter().find(has_moved).filter(|_| !yes) {
+        Some(each) => Err(Failure::outdated(&format!("{} has got other replicas", each.tp))),
+        None => Ok(()),
+    }
 }
 
 fn do_moves(
