@@ -31,12 +31,12 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Ok((key.to_owned(), Some(value)))
     };
     let limits = texts(matches, "limit").into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    if let Some(user) = text(matches, "user").filter(|user| *user == "*" || user.starts_with("User:")) {
+    if let Some(user) = text(matches, "user").filter(|user| user.ends_with('*') || user.starts_with("User:")) {
         let failure = Failure::usage(format!("--user '{user}' would hold back nobody: a quota names a user as they log in"));
         return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
     }
-    if text(matches, "client-id") == Some("*") {
-        let failure = Failure::usage("--client-id '*' would hold back nobody: a quota names a client id in whole");
+    if let Some(id) = text(matches, "client-id").filter(|id| id.ends_with('*')) {
+        let failure = Failure::usage(format!("--client-id '{id}' would hold back nobody: a quota names a client id in whole"));
         return Err(failure.hint("--client-defaults is for all").into());
     }
     let of = somebody(matches)?;

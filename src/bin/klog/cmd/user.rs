@@ -55,6 +55,10 @@ pub fn password(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
     let user = text(matches, "user").unwrap_or_default();
+    if let Some(name) = user.strip_prefix("User:").filter(|_| is_new) {
+        let failure = Failure::usage(format!("'{user}' is how an access rule names a user, who logs in without that beginning"));
+        return Err(failure.hint(format!("klog user create {}", word(name))).into());
+    }
     let iterations: Option<i32> = number(matches, "iterations")?;
     if let Some(iterations) = iterations.filter(|count| !(Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX).contains(count)) {
         let allowed = format!("{} to {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX);
