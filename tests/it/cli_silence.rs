@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use klog::wire::api::Request;
-use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse};
+use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::error::ErrorCode;
@@ -244,18 +244,14 @@ fn who_goes_on_after_a_standstill_does_not_answer_as_the_leader_that_it_was() {
         let brokers = place.cluster(&format!("up -d --port auto --set broker.session.timeout.ms={session_ms}")).good().stdout;
         let (brokers, next) = (brokers.trim().split(',').collect::<Vec<_>>(), id % 3 + 1);
         place.words(&format!("topic create t --assign {id}:{next}")).good();
-        let request = write("t", 1, 1000, &["x".to_owned()]);
-        let code = |response: ProduceResponse| ErrorCode::from(response.responses[0].partition_responses[0].error_code);
         let [mut old, mut new] = [id, next].map(|id| Raw::connect(brokers[id - 1]).unwrap());
-        until("it leads", LONG, || (code(old.call(9, &request)) == ErrorCode::None).then_some(()));
+        until("it leads", LONG, || (append(&mut old) == ErrorCode::None).then_some(()));
         if is_cut_off {
             place.cluster(&format!("isolate {id}")).good();
         }
         place.cluster(&format!("pause {id} --hang")).good();
-        until("the next one leads", LONG, || (code(new.call(9, &request)) == ErrorCode::None).then_some(()));
-        old.send(9, &request).unwrap();
-        place.cluster(&format!("resume {id}")).good();
-        assert_eq!(old.read::<ProduceRequest>(9).unwrap().map(|(_, response)| code(response)), Some(ErrorCode::NotLeaderOrFollower));
+        until("the next one leads", LONG, || (append(&mut new) == ErrorCode::None).then_some(()));
+        assert_eq!(append_during(&mut old, || drop(place.cluster(&format!("resume {id}")).good())), ErrorCode::NotLeaderOrFollower);
     }
 }
 
@@ -271,4 +267,34 @@ fn one_that_has_just_begun_to_stand_still_fails_nothing_that_the_others_can_do()
     let created = place.command(&["topic", "create", "u", "--assign", &(id % 3 + 1).to_string()]).stdout(Stdio::null()).spawn();
     assert!(soon(&place, &["txn", "list", "--no-headers"]).stdout.contains('x'));
     assert!(created.unwrap().wait().unwrap().success());
+}
+
+#[test]
+fn a_node_that_was_dead_when_last_heard_of_may_be_back_and_outvote() {
+    for (fault, end) in [("isolate 1", None), ("pause 1 --hang", Some("resume 1"))] {
+        let place = Place::new();
+        let brokers = place.cluster("up -d --port auto").good().stdout;
+        let brokers: Vec<&str> = brokers.trim().split(',').collect();
+        place.words("topic create t --assign 1:3").good();
+        let [mut old, mut new] = [brokers[0], brokers[2]].map(|broker| Raw::connect(broker).unwrap());
+        until("it leads", LONG, || (append(&mut old) == ErrorCode::None).then_some(()));
+        ["kill 2", fault, "start 2"].iter().for_each(|words| drop(place.cluster(words).good()));
+        until("the next one leads", LONG, || (append(&mut new) == ErrorCode::None).then_some(()));
+        match end {
+            Some(end) => assert_eq!(append_during(&mut old, || drop(place.cluster(end).good())), ErrorCode::NotLeaderOrFollower),
+            None => until("it knows that it is cut off", SOON, || (append(&mut old) == ErrorCode::NotLeaderOrFollower).then_some(())),
+        }
+    }
+}
+
+/// What comes of a record with `acks=1` for the topic `t`.
+fn append(to: &mut Raw) -> ErrorCode {
+    append_during(to, || ())
+}
+
+fn append_during(to: &mut Raw, meanwhile: impl FnOnce()) -> ErrorCode {
+    to.send(9, &write("t", 1, 1000, &["x".to_owned()])).unwrap();
+    meanwhile();
+    let (_, response) = to.read::<ProduceRequest>(9).unwrap().unwrap();
+    ErrorCode::from(response.responses[0].partition_responses[0].error_code)
 }

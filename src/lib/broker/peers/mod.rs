@@ -82,6 +82,8 @@ struct Known {
     met_at: Option<SocketAddr>,
     /// Why the kept connection could not be made the last time.
     trouble: Option<String>,
+    /// When its socket refused the last time.
+    refused_at: Option<Instant>,
     /// Which process of it was reached last.
     incarnation: Uuid,
     /// Rung when the node itself has called, so that it is called back at once.
@@ -214,6 +216,11 @@ impl Peers {
         self.reach.borrow().dead.contains(&id)
     }
 
+    /// Whether it has also been seen to be so since that moment. Behind a cut, or while this process stood still, another may have been started.
+    pub fn is_still_dead(&self, id: BrokerId, since: Instant) -> bool {
+        self.is_dead(id) && self.known().get(&id).is_some_and(|known| Some(since) <= known.refused_at)
+    }
+
     /// Which process of a node was reached last.
     pub fn incarnation(&self, id: BrokerId) -> Option<Uuid> {
         self.known().get(&id).map(|known| known.incarnation).filter(|incarnation| *incarnation != Uuid::ZERO)
@@ -326,6 +333,9 @@ impl Peers {
             }
             if let Some(known) = self.known().get_mut(&to) {
                 known.trouble = dialed.as_ref().err().map(PeerError::to_string);
+                if dialed.as_ref().is_err_and(PeerError::nobody_listens) {
+                    known.refused_at = Some(Instant::now());
+                }
             }
             match dialed {
                 Ok(connection) => {

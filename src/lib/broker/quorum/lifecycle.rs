@@ -39,6 +39,8 @@ const WAITING_TOLD_AFTER: Duration = Duration::from_secs(5);
 const SESSION_STEPS: u32 = 10;
 /// A shorter time in which the process did not run is no standstill, however short sessions are.
 const STANDSTILL_MIN: Duration = Duration::from_millis(500);
+/// A node whose socket has refused is taken for dead for a session, and so long at least. It is tried four times a second.
+const REFUSAL_HOLDS_MIN: Duration = Duration::from_millis(1_500);
 /// How long clients wait after a standstill for a word of the controller.
 const CATCH_UP_MAX: Duration = Duration::from_secs(3);
 /// For so many lengths of a session a partition whose replicas here are empty waits for one that is away.
@@ -277,8 +279,11 @@ async fn beats_missed(node: &Node, silence: &AtomicU32) {
         let is_long = SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1;
         is_told &= is_long;
         if is_long {
-            // Dead are those whose sockets refuse.
-            let is_cut_off = may_be_outvoted(node, |id| !node.peers.is_dead(id)) || hears_of_controller(node, session).await;
+            // Dead are those whose sockets refuse. Just after a standstill they have not been tried again yet.
+            let now = Instant::now();
+            let since = now.checked_sub(session.max(REFUSAL_HOLDS_MIN)).filter(|_| !node.quorum.standstill.is_unsure(now));
+            let is_dead = |id| since.map_or(node.peers.is_dead(id), |since| node.peers.is_still_dead(id, since.into_std()));
+            let is_cut_off = may_be_outvoted(node, |id| !is_dead(id)) || hears_of_controller(node, session).await;
             // A report may have been answered meanwhile.
             note_cut_off(node, is_cut_off && SESSION_STEPS <= silence.load(Ordering::Relaxed));
             if !is_cut_off && node.quorum.roles.role().leader.is_none() && !std::mem::replace(&mut is_told, true) {
@@ -306,7 +311,7 @@ async fn standstills(node: &Node, silence: &AtomicU32) {
                 missed = Some((sure_until, now));
             }
             let Some((moment, went_on)) = missed else { break };
-            if node.knows_all_before(moment) || !may_be_outvoted(node, |id| !node.peers.is_dead(id)) {
+            if node.knows_all_before(moment) || !may_be_outvoted(node, |id| !node.peers.is_still_dead(id, moment.into_std())) {
                 break;
             }
             if went_on + CATCH_UP_MAX <= now {
