@@ -88,17 +88,22 @@ fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
     fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-/// What `klog-boot` says while neither the machine's run nor the folder is another one, and behind that while no disk of it was mounted anew. The number
-/// of a folder that was removed is given out again, so its birth counts too, where the file system knows it.
+/// What `klog-boot` says while neither the machine's run nor the folder is another one; and behind that, while no copy was put into the folder, which
+/// has another lock, and no disk of it was mounted anew.
 fn boot_note(path: &Path) -> Result<[String; 2], FolderError> {
+    // The number of a file that was removed is given out again, so its birth counts too, where the file system knows it.
+    let which = |file: &fs::Metadata| {
+        let born = file.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+        format!(" {} {}", file.ino(), born.as_nanos())
+    };
     let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
     let folder = fs::metadata(path).map_err(io_at(path))?;
-    let born = folder.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    let lock = fs::metadata(path.join(LOCK)).map(|lock| which(&lock)).unwrap_or_default();
     // A partition's folder may be a link to another disk.
     let links = fs::read_dir(path).into_iter().flatten().flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
     let devices: BTreeSet<u64> = links.filter_map(|link| Some(identity_of(&link.path()).ok()?.0)).chain([folder.dev()]).collect();
     let mountings = devices.into_iter().map(|device| format!(" {}", mounting_of(device).unwrap_or(0)));
-    Ok([format!("{boot} {} {}", folder.ino(), born.as_nanos()), mountings.collect()])
+    Ok([boot + &which(&folder), [lock].into_iter().chain(mountings).collect()])
 }
 
 /// One of the four checkpoint files.
@@ -157,7 +162,7 @@ impl DataFolder {
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
-        // Earlier versions noted no disks.
+        // Earlier versions noted the first part alone.
         let is_true = |noted: &str| boot_note(path).is_ok_and(|now| noted == now.concat() || noted == now[0]);
         let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| is_true(noted.trim()));
         let shutdown = match path.join(CLEAN).exists() {
@@ -408,11 +413,22 @@ mod tests {
     #[test]
     fn a_disk_that_was_mounted_anew_is_read_anew() {
         let path = tempfile::tempdir().expect("a folder");
+        drop(DataFolder::open(path.path()).expect("opens"));
         let [folder, disks] = boot_note(path.path()).expect("is there");
         for (noted, shutdown) in [(&*disks, Shutdown::ProcessDied), (" 1", Shutdown::PowerLost), ("", Shutdown::ProcessDied)] {
             fs::write(path.path().join(BOOT), format!("{folder}{noted}")).expect("writes");
             assert_eq!(DataFolder::open(path.path()).expect("opens").shutdown(), shutdown, "{noted}");
         }
+    }
+
+    /// As on a volume, whose own folder nobody can remove.
+    #[test]
+    fn a_copy_that_is_put_back_into_the_emptied_folder_vouches_for_nothing() {
+        let path = tempfile::tempdir().expect("a folder");
+        DataFolder::open(path.path()).and_then(|folder| folder.begin()).expect("begins");
+        fs::rename(path.path().join(LOCK), path.path().join("before")).expect("is moved");
+        fs::copy(path.path().join("before"), path.path().join(LOCK)).expect("is copied");
+        assert_eq!(DataFolder::open(path.path()).expect("opens").shutdown(), Shutdown::PowerLost);
     }
 
     /// It may be older than what the node has acknowledged since, and its files are of different moments.
