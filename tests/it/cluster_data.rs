@@ -194,6 +194,18 @@ fn links_to_other_disks_go_with_the_cluster() {
     assert!(place.path("partition/partition.metadata").exists());
 }
 
+#[test]
+fn what_the_environment_names_is_not_taken_for_another_cluster() {
+    let place = Place::with_nodes(1);
+    let brokers = place.cluster("up test -d -n 1 --port auto").good().stdout;
+    let with =
+        |name, value: &str, words: &str| Did::of(&place.command(&words.split(' ').collect::<Vec<_>>()).env(name, value).output().unwrap());
+    with("KLOG_BROKERS", brokers.trim(), "cluster down").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
+    with("KLOG_BROKERS", "127.0.0.1:1", "cluster status").good();
+    with("KLOG_BROKERS", brokers.trim(), "cluster down test").good();
+    with("KLOG_CLUSTER", "test", "topic list").bad(1, &["no node of cluster 'test' runs"]);
+}
+
 /// As by the file of `klog topic apply`.
 #[test]
 fn settings_that_a_file_takes_back_are_named() {

@@ -449,7 +449,14 @@ fn local(talk: Talk) -> Result<Named, Failure> {
             talk.note(format!("local cluster '{}'", running.name));
             Ok(Named::new(running.brokers, By::Local(running.name)))
         }
-        None => Ok(Named::new("localhost:9092", By::Nobody)),
+        // Whoever listens where Kafka does is not the one that was named.
+        None => match std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty()) {
+            Some(name) => {
+                let failure = Failure::failed("unreachable", format!("no node of cluster '{name}' runs ({})", cluster::VARIABLE));
+                Err(failure.hint("klog cluster up -d starts it"))
+            }
+            None => Ok(Named::new("localhost:9092", By::Nobody)),
+        },
     }
 }
 

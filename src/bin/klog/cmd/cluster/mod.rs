@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::with_port;
-use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState};
+use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState, VARIABLE, names};
 use klog::config;
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
@@ -47,19 +47,29 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     let in_file = client_file::brokers(matches);
     let typed = crate::session::typed_brokers(matches).or(in_file.as_deref().map(|brokers| (brokers, "-F")));
     let by_profile = text(matches, "profile").map(|_| "--profile");
-    let are_its_own = |brokers: &str| {
-        let state = picked.as_ref().ok().and_then(|home| home.read().ok()?);
-        state.is_some_and(|state| {
-            items(brokers).next().is_some() && items(brokers).all(|broker| state.nodes.iter().any(|node| is_at(node, broker)))
-        })
-    };
+    let are_its_own = |brokers: &str| picked.as_ref().is_ok_and(|home| are_of(home, brokers));
     // They say which cluster is meant to all other verbs, whatever the environment names.
     let other = typed.map_or(by_profile, |(brokers, flag)| (!are_its_own(brokers)).then_some(flag));
     if let Some(flag) = other.filter(|_| name.is_none()) {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
+    // Brokers that are exported are often another cluster's, which is none of these verbs' business, unless that is a local one too.
+    let exported = std::env::var("KLOG_BROKERS").ok().filter(|brokers| picked.is_ok() && !are_its_own(brokers));
+    let is_named = name.is_some() || typed.is_some() || std::env::var_os(VARIABLE).is_some_and(|name| !name.is_empty());
+    if let Some(brokers) = exported.filter(|_| !is_named)
+        && let Some(other) = names().into_iter().flatten().find(|other| Home::named(other).is_ok_and(|home| are_of(&home, &brokers)))
+    {
+        let failure = Failure::usage(format!("KLOG_BROKERS names cluster '{other}', and this verb would mean another one"));
+        return Err(failure.hint("--name says which; klog cluster list shows them"));
+    }
     picked
+}
+
+/// Whether these brokers, as they were typed, are all nodes of that cluster.
+fn are_of(home: &Home, brokers: &str) -> bool {
+    let is_its = |state: &ClusterState, broker| state.nodes.iter().any(|node| is_at(node, broker));
+    home.read().ok().flatten().is_some_and(|state| items(brokers).next().is_some() && items(brokers).all(|broker| is_its(&state, broker)))
 }
 
 /// Whether that address, as it was typed, leads to this node and to no other program: clusters take turns on a port.
