@@ -202,6 +202,12 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
         assert_eq!(asking.ended(), Some(1), "{asks}");
     }
     assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
+    klog("cluster down");
+    let mut asking = Terminal::start(place.command(&["cluster", "rm"]));
+    asking.shows("Remove cluster");
+    ["cluster rm -y", "cluster up -d -n 2 --port auto", "cluster down"].into_iter().for_each(klog);
+    asking.press("y\n");
+    assert_eq!(asking.ended(), Some(1));
 }
 
 #[test]

@@ -31,7 +31,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 pub use command::{Ended, run};
-pub use data::has_quorum;
+pub use data::{cluster_id, has_quorum};
 pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered};
 pub use drain::{Begun, Move};
 pub use error::ClusterError;

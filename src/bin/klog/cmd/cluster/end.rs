@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterState, Home, has_quorum, names};
+use klog::cluster::{Cluster, ClusterState, Home, cluster_id, has_quorum, names};
 use serde_json::json;
 
 use super::status::word_of;
@@ -51,9 +51,11 @@ pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.note(format!("cluster '{name}' would be removed with all records in {}", data.join(", ")));
         return Ok(());
     }
+    let ids = || data.iter().map(|data| cluster_id(Path::new(data))).collect::<Vec<_>>();
+    let asked_about = ids();
     talk.confirm(&format!("Remove cluster '{name}' with all records in {}?", data.join(", ")), matches.get_flag("yes"))?;
     let cluster = runtime()?.block_on(Cluster::open(&home)).map_err(failure)?;
-    if data_of(cluster.state()) != data {
+    if data_of(cluster.state()) != data || ids() != asked_about {
         let message = format!("cluster '{name}' has changed since it was asked about; nothing was removed");
         return Err(Failure::failed("changed", message).hint("klog cluster rm asks again").into());
     }
