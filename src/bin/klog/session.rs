@@ -303,7 +303,7 @@ const VERIFIES: &str = "enable.ssl.certificate.verification";
 
 /// What the environment gives.
 fn password() -> Option<String> {
-    std::env::var("KLOG_SASL_PASSWORD").ok()
+    std::env::var("KLOG_SASL_PASSWORD").ok().filter(|password| !password.is_empty())
 }
 
 fn typed_profile(matches: &ArgMatches) -> Option<&str> {
