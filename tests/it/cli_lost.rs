@@ -252,7 +252,9 @@ fn an_end_that_the_log_has_lost_is_not_waited_for() {
             vec![k02::ResponseTopic { name: "t".into(), partitions: vec![k02::ResponsePartition { offset, ..Default::default() }] }];
         (!was_cut.load(Ordering::Relaxed)).then(|| ListOffsetsResponse { topics, ..Default::default() })
     });
-    for words in ["consume t -e", "consume t -e -g g", &format!("mirror {} {} -t t", watched.address, other.address())] {
+    for words in
+        ["consume t -e", "consume t -e -g g", "consume t -e --tail 9", &format!("mirror {} {} -t t", watched.address, other.address())]
+    {
         let is_cut = Arc::clone(&is_cut);
         is_cut.store(false, Ordering::Relaxed);
         watched.before(ApiKey::Fetch, move |_, _| is_cut.store(true, Ordering::Relaxed));

@@ -14,7 +14,7 @@ use super::handed::Until;
 use super::held::Held;
 use super::options::Options;
 use super::{POLL, Reading, Stopped, partitions};
-use crate::cmd::place::Ends;
+use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
 use crate::session::{LEADERLESS_MAX, Session};
 
@@ -109,6 +109,13 @@ impl Windows {
         }
     }
 
+    /// The log has lost records, and ends there now: what was read of it may be among them.
+    fn begin_anew(&mut self, tp: &TopicPartition, end: Offset) {
+        if let Some(window) = self.partitions.get_mut(tp) {
+            *window = Window::new(window.log_start, end.min(window.end));
+        }
+    }
+
     /// The last of them, in order of time, and what comes after them.
     fn finish(self) -> (Vec<(TopicPartition, Held)>, Plan) {
         let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect();
@@ -144,6 +151,18 @@ impl Reading<'_> {
                     event = self.consumer.poll(POLL) => event?,
                     () = self.stop.wait() => return Err(Stopped.into()),
                 };
+                let cut = match &event {
+                    None => place::cut_ends(self.talk, &self.consumer, open.iter().map(|(tp, end)| (tp, *end))).await,
+                    Some(Event::Records(fetched)) => {
+                        Vec::from_iter(fetched.rewound().and(fetched.end()).map(|end| (fetched.tp().clone(), end)))
+                    }
+                    Some(_) => Vec::new(),
+                };
+                for (tp, end) in cut {
+                    open.remove(&tp);
+                    self.consumer.pause(&tp);
+                    windows.begin_anew(&tp, end);
+                }
                 let passed = match event {
                     Some(event) => {
                         last_news = Instant::now();
@@ -211,9 +230,9 @@ impl Reading<'_> {
         }
     }
 
-    /// A partition that cannot be read is as far as this window goes, and has no earlier one.
+    /// A partition that cannot be read has no earlier window. What came of this one does not reach its last records.
     fn give_up(&mut self, tp: TopicPartition, why: ClientError, windows: &mut Windows) -> anyhow::Result<(TopicPartition, Offset)> {
-        windows.partitions.entry(tp.clone()).and_modify(|window| window.log_start = window.from);
+        windows.partitions.entry(tp.clone()).and_modify(|window| (window.log_start, window.fresh) = (window.from, VecDeque::new()));
         self.fail(&tp, why, &mut Plan::default())?;
         Ok((tp, Offset::new(i64::MAX).unwrap_or_default()))
     }
