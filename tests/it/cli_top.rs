@@ -184,3 +184,14 @@ fn a_record_that_is_sent_late_counts_from_when_it_was_due() {
         assert!(seconds * 1000.0 < mean_ms * 20.0, "{verb}: {measured}");
     }
 }
+
+/// Without a majority nobody writes down that they are gone.
+#[test]
+fn nodes_that_do_not_run_are_not_in_sync() {
+    let place = Place::with_nodes(3);
+    place.words("topic create t --assign 1:2:3").good();
+    place.cluster("pause 2 3 --hang").good();
+    place.cluster("kill 2 3").good();
+    let shown = place.words("top --once").stdout;
+    assert!(shown.lines().any(|line| line.starts_with('t') && line.contains("1/3")), "{shown}");
+}

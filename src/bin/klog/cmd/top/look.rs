@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, Isolation, TopicInfo, Topics, together};
-use klog::cluster::{Cluster, Home, Status};
+use klog::cluster::{Cluster, Home, NodeState, Status};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -47,7 +47,12 @@ impl Wanted {
 impl Looker {
     /// Looks.
     pub async fn look(&mut self) -> Look {
-        let (local, (mut look, problems)) = tokio::join!(local(self.home.as_ref()), brokers(&self.client, &self.wanted, self.began));
+        // Not in anybody's turn: a look must not wait for a start that hangs.
+        let state = self.home.as_ref().and_then(|home| Cluster::peek(home).ok());
+        let gone: Vec<BrokerId> =
+            state.iter().flat_map(|state| &state.nodes).filter(|node| node.alive().is_none()).map(NodeState::id).collect();
+        let local = async { Some(Status::of(state.as_ref()?).await) };
+        let (local, (mut look, problems)) = tokio::join!(local, brokers(&self.client, &self.wanted, &gone, self.began));
         look.local = local;
         look.problems = problems;
         if !look.brokers.is_empty() {
@@ -78,17 +83,17 @@ impl Looker {
     }
 }
 
-async fn local(home: Option<&Home>) -> Option<Status> {
-    // Not in anybody's turn: a look must not wait for a start that hangs.
-    Some(Status::of(&Cluster::peek(home?).ok()?).await)
-}
-
-/// Brokers, topics, how far they reach and how much they hold; and what did not answer.
-async fn brokers(client: &Client, wanted: &Wanted, began: Instant) -> (Look, Vec<String>) {
-    let cluster = match client.admin().living(Topics::All).await {
+/// Brokers, topics, how far they reach and how much they hold; and what did not answer. Those that are `gone` are known not to run.
+async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Instant) -> (Look, Vec<String>) {
+    let mut cluster = match client.admin().living(Topics::All).await {
         Ok(cluster) => cluster,
         Err(error) => return (Look { at: began.elapsed(), ..Look::default() }, vec![error.to_string()]),
     };
+    // Without a majority nobody writes that down, and the others go on saying what was.
+    for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+        partition.leader.take_if(|leader| gone.contains(leader));
+        partition.in_sync.retain(|id| !gone.contains(id));
+    }
     let mut look = Look {
         at: began.elapsed(),
         controller: cluster.controller,
