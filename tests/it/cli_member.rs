@@ -98,6 +98,17 @@ fn who_reads_to_an_end_waits_for_all_of_its_share() {
     check(&node, &[&["consume", "a", "b"][..], &member].concat(), "2\n");
 }
 
+/// A static member that has ended keeps the group from its rest for a whole session.
+#[test]
+fn who_reads_to_an_end_waits_for_no_more_than_its_share() {
+    let node = Node::start();
+    ok(&node, &["produce", "a"], b"1\n");
+    ok(&node, &["produce", "b"], b"2\n");
+    let member = ["-g", "g", "--protocol", "consumer", "-e", "--timeout", "20s"];
+    check(&node, &[&["consume", "a", "--instance-id", "i"][..], &member].concat(), "1\n");
+    check(&node, &[&["consume", "b"][..], &member].concat(), "2\n");
+}
+
 #[test]
 fn topics_of_a_pattern_are_found_by_the_coordinator() {
     let node = Node::start();

@@ -21,7 +21,7 @@ use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup
 use crate::wire::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
 use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
 use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic};
-use crate::wire::api::k69_consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
+use crate::wire::api::k69_consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseTopicPartition};
 use crate::wire::error::ErrorCode;
 
 /// The newest version of OffsetCommit that says how long the offsets are kept.
@@ -133,6 +133,8 @@ pub struct GroupMember {
     pub pattern: Option<String>,
     /// The partitions that it has.
     pub assigned: Vec<TopicPartition>,
+    /// Those that it is to have once others have given them up, which the coordinator knows with [`GroupKind::Consumer`] alone.
+    pub target: Option<Vec<TopicPartition>>,
 }
 
 /// A committed offset.
@@ -327,6 +329,9 @@ impl Admin {
         let is_none = |code| matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion);
         let Some(answer) = response.groups.into_iter().find(|g| !is_none(g.error_code)) else { return Ok(None) };
         ClientError::check(|| subject(group), answer.error_code, answer.error_message.clone())?;
+        let partitions = |topics: Vec<ResponseTopicPartition>| -> Vec<TopicPartition> {
+            topics.into_iter().flat_map(|t| t.partitions.into_iter().filter_map(move |p| known_partition(&t.topic_name, p))).collect()
+        };
         let member = |m: crate::wire::api::k69_consumer_group_describe::ResponseMember| GroupMember {
             id: m.member_id,
             instance_id: m.instance_id,
@@ -334,11 +339,8 @@ impl Admin {
             host: m.client_host,
             topics: m.subscribed_topic_names,
             pattern: m.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
-            assigned: {
-                let topics = m.assignment.topic_partitions.into_iter();
-                let each = topics.flat_map(|t| t.partitions.into_iter().filter_map(move |p| known_partition(&t.topic_name, p)));
-                each.collect()
-            },
+            assigned: partitions(m.assignment.topic_partitions),
+            target: Some(partitions(m.target_assignment.topic_partitions)),
         };
         let mut members: Vec<GroupMember> = answer.members.into_iter().map(member).collect();
         members.sort_by(|a, b| a.id.cmp(&b.id));
@@ -485,6 +487,7 @@ fn group_info(answer: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
             topics: subscribed.map(|subscribed| subscribed.topics).unwrap_or_default(),
             pattern: None,
             assigned: assigned.unwrap_or_default().into_iter().collect(),
+            target: None,
         }
     };
     let mut members: Vec<GroupMember> = answer.members.into_iter().map(member).collect();

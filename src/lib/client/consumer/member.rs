@@ -139,12 +139,12 @@ impl Member {
             Some(target) => self.take_over(target).await,
             None => {
                 self.board.regain(&self.client.cluster());
-                let is_new = !self.told && self.owned.is_empty() && self.joined.elapsed() <= 2 * self.interval;
-                if !self.told && !is_new && self.is_settled().await {
+                let is_new = !self.told && self.joined.elapsed() <= 2 * self.interval;
+                if !self.told && (!is_new || !self.owned.is_empty()) && self.is_settled().await {
                     self.told = true;
                     self.board.tell(Event::Assigned(BTreeSet::new()));
                 }
-                let wait = if is_new { self.interval.min(FIRST_INTERVAL) } else { self.interval };
+                let wait = if is_new && !self.told { self.interval.min(FIRST_INTERVAL) } else { self.interval };
                 tokio::time::sleep(wait).await;
                 Ok(())
             }
@@ -154,9 +154,24 @@ impl Member {
     /// Whether nobody has anything to give up for us. Others learn of that with their next heartbeat; one that died keeps it until its session
     /// is over. A coordinator that will never say is not waited for.
     async fn is_settled(&self) -> bool {
-        match self.client.admin().describe_group(&self.group).await {
-            Ok(group) => !matches!(group.state.as_str(), "Assigning" | "Reconciling"),
+        // No heartbeat is sent meanwhile.
+        let (admin, patience) = (self.client.admin(), ANSWERED_WITHIN + self.client.distance());
+        let Ok(described) = tokio::time::timeout(patience, admin.describe_group(&self.group)).await else { return false };
+        match described {
+            // Those who read other topics are not waited for.
+            Ok(group) if group.state == "Reconciling" => {
+                let mut theirs = group.members.iter().flat_map(|member| member.assigned.iter().chain(member.target.iter().flatten()));
+                theirs.all(|tp| self.owned.contains(tp) || !self.wants(&tp.topic))
+            }
+            Ok(group) => group.state != "Assigning",
             Err(error) => !error.is_retriable(),
+        }
+    }
+
+    fn wants(&self, topic: &TopicName) -> bool {
+        match &self.wanted {
+            Wanted::Topics(topics) => topics.contains(topic),
+            Wanted::Pattern(pattern) => pattern.is_match(topic.as_str()),
         }
     }
 

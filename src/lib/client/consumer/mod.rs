@@ -77,7 +77,7 @@ pub enum Event {
     /// Records arrived. None may be left to show where all were markers or void, but the position moved.
     Records(Fetched),
     /// The group gave us these partitions. They are read from [`Position::Committed`] once [`Consumer::poll`] is called again, so
-    /// [`Consumer::seek`] may still say otherwise. With the consumer protocol more may follow, until an empty one says that the group is at rest.
+    /// [`Consumer::seek`] may still say otherwise. With the consumer protocol more may follow, until an empty one says that it is all.
     Assigned(BTreeSet<TopicPartition>),
     /// The group takes these partitions away once [`Consumer::poll`] is called again: now is the time to commit. In a classic group an
     /// [`Event::Assigned`] follows, if only an empty one: until then they may come back.

@@ -73,7 +73,8 @@ impl Reading<'_> {
             }
         }
         let mut unheeded = if tps.is_empty() { None } else { self.unheeded.take() };
-        let committed = self.committed(&tps, patience).await?;
+        // Records would wait for a coordinator that is away.
+        let committed = if tps.is_empty() { BTreeMap::new() } else { self.committed(&tps, patience).await? };
         self.find_beyond(&committed, plan).await?;
         self.tell_remade(tps.iter().filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)));
         for tp in &tps {
