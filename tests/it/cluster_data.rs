@@ -203,6 +203,8 @@ fn what_the_environment_names_is_not_taken_for_another_cluster() {
     with("KLOG_BROKERS", brokers.trim(), "cluster down").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
     with("KLOG_BROKERS", "127.0.0.1:1", "cluster status").good();
     with("KLOG_BROKERS", brokers.trim(), "cluster down test").good();
+    with("KLOG_BROKERS", brokers.trim(), "cluster down").good();
+    with("KLOG_BROKERS", brokers.trim(), "cluster rm -y").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
     with("KLOG_CLUSTER", "test", "topic list").bad(1, &["no node of cluster 'test' runs"]);
 }
 

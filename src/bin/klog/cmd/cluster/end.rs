@@ -37,6 +37,8 @@ pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// Removes a cluster.
 pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let home = home(matches)?;
+    // Clusters that are down may have had the same ports, and what is removed does not come back.
+    super::refuse_beside_exported(matches, &home, |_| true)?;
     // Nobody's turn is taken for a question: others need not wait until it is answered.
     let state = Cluster::peek(&home).map_err(failure)?;
     let name = state.name.clone();

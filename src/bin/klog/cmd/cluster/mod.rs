@@ -54,16 +54,24 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
         let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
-    // Brokers that are exported are often another cluster's, which is none of these verbs' business, unless that is a local one too.
-    let exported = std::env::var("KLOG_BROKERS").ok().filter(|brokers| picked.is_ok() && !are_its_own(brokers));
-    let is_named = name.is_some() || typed.is_some() || std::env::var_os(VARIABLE).is_some_and(|name| !name.is_empty());
-    if let Some(brokers) = exported.filter(|_| !is_named)
-        && let Some(other) = names().into_iter().flatten().find(|other| Home::named(other).is_ok_and(|home| are_of(&home, &brokers)))
-    {
-        let failure = Failure::usage(format!("KLOG_BROKERS names cluster '{other}', and this verb would mean another one"));
-        return Err(failure.hint("--name says which; klog cluster list shows them"));
-    }
-    picked
+    let home = picked?;
+    let runs = |state: &ClusterState| state.nodes.iter().any(|node| node.alive().is_some());
+    refuse_beside_exported(matches, &home, runs)?;
+    Ok(home)
+}
+
+/// Fails where nothing names the cluster `meant`, and `KLOG_BROKERS` has the addresses of another local one that `counts`. Brokers elsewhere
+/// are none of these verbs' business.
+fn refuse_beside_exported(matches: &ArgMatches, meant: &Home, counts: impl Fn(&ClusterState) -> bool) -> Result<(), Failure> {
+    let is_typed = name(matches)?.is_some() || crate::session::typed_brokers(matches).is_some() || client_file::brokers(matches).is_some();
+    let is_named = is_typed || std::env::var_os(VARIABLE).is_some_and(|name| !name.is_empty());
+    let Some(brokers) = std::env::var("KLOG_BROKERS").ok().filter(|_| !is_named) else { return Ok(()) };
+    let fits = |other: &Home| {
+        other.name() != meant.name() && are_of(other, &brokers) && other.read().ok().flatten().is_some_and(|state| counts(&state))
+    };
+    let Some(other) = names().into_iter().flatten().filter_map(|name| Home::named(&name).ok()).find(fits) else { return Ok(()) };
+    let failure = Failure::usage(format!("KLOG_BROKERS names cluster '{}', and this verb would mean '{}'", other.name(), meant.name()));
+    Err(failure.hint("--name says which; klog cluster list shows them"))
 }
 
 /// Whether these brokers, as they were typed, are all nodes of that cluster.
