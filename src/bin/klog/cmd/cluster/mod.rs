@@ -55,8 +55,7 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
         return Err(failure.hint("--name does; klog cluster list shows them"));
     }
     let home = picked?;
-    let runs = |state: &ClusterState| state.nodes.iter().any(|node| node.alive().is_some());
-    refuse_beside_exported(matches, &home, runs)?;
+    refuse_beside_exported(matches, &home, |other| !other.living().is_empty())?;
     Ok(home)
 }
 
