@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use klog::cluster::{DEFAULT_NAME, Home, VARIABLE};
+use klog::cluster::{DEFAULT_NAME, Home, named_by_environment};
 use klog::types::visible;
 
 /// A static, because advice is given far from where the cluster is chosen, and by errors that know nothing of it.
@@ -43,7 +43,7 @@ pub fn knows_verbs(verb_at: VerbAt) {
 /// From here on advice is about the cluster in `home`. `typed` is what a person called it, if anything: a name or a path.
 /// `usual_brokers` gives those of a command that names none.
 pub fn is_about(home: &Home, typed: Option<&str>, usual_brokers: fn() -> Option<String>) {
-    let name = match (typed, std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty())) {
+    let name = match (typed, named_by_environment().is_some()) {
         (typed, true) => typed.map(str::to_owned),
         (typed, false) => Some(typed.map_or_else(|| home.name(), str::to_owned)).filter(|name| name != DEFAULT_NAME),
     };

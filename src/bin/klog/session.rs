@@ -450,7 +450,7 @@ fn local(talk: Talk) -> Result<Named, Failure> {
             Ok(Named::new(running.brokers, By::Local(running.name)))
         }
         // Whoever listens where Kafka does is not the one that was named.
-        None => match std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty()) {
+        None => match cluster::named_by_environment() {
             Some(name) => {
                 let failure = Failure::failed("unreachable", format!("no node of cluster '{name}' runs ({})", cluster::VARIABLE));
                 Err(failure.hint("klog cluster up -d starts it"))

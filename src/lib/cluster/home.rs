@@ -48,6 +48,11 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> ClusterError {
     move |source| ClusterError::Io { path, source }
 }
 
+/// What [`VARIABLE`] says, unless that is nothing.
+pub fn named_by_environment() -> Option<String> {
+    std::env::var_os(VARIABLE).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
+}
+
 /// The folder in which each local cluster has its own; `None` where the environment names no place that would be found again.
 pub fn root() -> Option<PathBuf> {
     // One that is not absolute is to be ignored (XDG Base Directory Specification).
@@ -74,8 +79,7 @@ impl Home {
 
     /// The cluster that is meant: the one that is named, else by [`VARIABLE`], else the only one, else [`DEFAULT_NAME`] of several.
     pub fn pick(named: Option<&str>) -> Result<Home, ClusterError> {
-        let variable = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
-        if let Some(name) = named.map(str::to_owned).or(variable) {
+        if let Some(name) = named.map(str::to_owned).or_else(named_by_environment) {
             let is_path = name.contains('/');
             let home = if is_path { Home::at(Path::new(&name)) } else { Home::named(&name)? };
             // A path may lead to anybody's folder: a shell completes a name to the folder of that name where it stands.

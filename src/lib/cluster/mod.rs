@@ -36,7 +36,7 @@ pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, 
 pub use drain::{Begun, Move};
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;
-pub use home::{DEFAULT_NAME, Home, VARIABLE, is_absent, names, root};
+pub use home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};
 pub use process::Process;
 pub use signals::{End, Ends};
 pub use silence::admit_launcher;
@@ -361,7 +361,7 @@ pub fn running() -> Result<Option<Running>, ClusterError> {
         let state = home.read().ok().flatten()?;
         (!state.living().is_empty()).then(|| Running { name: state.name.clone(), brokers: state.brokers() })
     };
-    if std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty()) {
+    if named_by_environment().is_some() {
         return Ok(of(&Home::pick(None)?));
     }
     // One whose state cannot be read is not there as far as a client is concerned; `klog cluster list` says more.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, Event, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
-use klog::cluster::{Cluster, Home, ThrowAway, VARIABLE};
+use klog::cluster::{Cluster, Home, ThrowAway, named_by_environment};
 use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
@@ -92,8 +92,7 @@ impl Place {
     /// Takes the cluster that is meant, or starts one, and makes the topic.
     fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Place> {
         let named = text(matches, "name");
-        let around = std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty());
-        let (home, away) = if named.is_some() || around {
+        let (home, away) = if named.is_some() || named_by_environment().is_some() {
             (pick(named)?, None)
         } else {
             let away = ThrowAway::new().map_err(failure)?;

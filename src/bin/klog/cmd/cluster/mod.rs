@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::with_port;
-use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState, VARIABLE, names};
+use klog::cluster::{ClusterError, ClusterState, Ends, Home, NodeState, named_by_environment, names};
 use klog::config;
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
@@ -63,7 +63,7 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
 /// are none of these verbs' business.
 fn refuse_beside_exported(matches: &ArgMatches, meant: &Home, counts: impl Fn(&ClusterState) -> bool) -> Result<(), Failure> {
     let is_typed = name(matches)?.is_some() || crate::session::typed_brokers(matches).is_some() || client_file::brokers(matches).is_some();
-    let is_named = is_typed || std::env::var_os(VARIABLE).is_some_and(|name| !name.is_empty());
+    let is_named = is_typed || named_by_environment().is_some();
     let Some(brokers) = std::env::var("KLOG_BROKERS").ok().filter(|_| !is_named) else { return Ok(()) };
     let fits = |other: &Home| {
         other.name() != meant.name() && are_of(other, &brokers) && other.read().ok().flatten().is_some_and(|state| counts(&state))

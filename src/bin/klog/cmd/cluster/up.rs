@@ -81,7 +81,7 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
         Some(file) => Description::read(Path::new(file)).map_err(failure)?,
         None => Description::default(),
     };
-    let meant = std::env::var(cluster::VARIABLE).ok().filter(|name| !name.is_empty());
+    let meant = cluster::named_by_environment();
     let name = match (super::name(matches)?.map(str::to_owned).or(described.name), meant) {
         // All other verbs would go on to mean that one.
         (None, Some(folder)) if folder.contains('/') => {
