@@ -202,6 +202,12 @@ fn what_the_environment_names_is_not_taken_for_another_cluster() {
         |name, value: &str, words: &str| Did::of(&place.command(&words.split(' ').collect::<Vec<_>>()).env(name, value).output().unwrap());
     with("KLOG_BROKERS", brokers.trim(), "cluster down").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
     with("KLOG_BROKERS", "127.0.0.1:1", "cluster status").good();
+    for words in [&["profile", "set", "other", "-b", brokers.trim()][..], &["profile", "use", "other"]] {
+        Did::of(&place.command(words).output().unwrap()).good();
+    }
+    let told = with("KLOG_CLUSTER", "dev", "topic list").good().stderr;
+    assert!(told.contains("the current profile 'other' names the brokers, not KLOG_CLUSTER=dev"), "{told}");
+    Did::of(&place.command(&["profile", "delete", "other", "-y"]).output().unwrap()).good();
     with("KLOG_BROKERS", brokers.trim(), "cluster down test").good();
     with("KLOG_BROKERS", brokers.trim(), "cluster down").good();
     with("KLOG_BROKERS", brokers.trim(), "cluster rm -y").bad(2, &["KLOG_BROKERS names cluster 'test'"]);

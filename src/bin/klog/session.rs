@@ -253,6 +253,9 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
         Some(chosen) => chosen,
         None => (local(talk)?, None),
     };
+    if let (By::Profile(name), Some(Picked { typed: false, .. }), Some(local)) = (&named.by, picked, cluster::named_by_environment()) {
+        talk.note(format!("the current profile '{name}' names the brokers, not {}={local}", cluster::VARIABLE));
+    }
     aim_advice(matches);
     configure(matches, talk, Given { own, profile, password: password(), file }, named)
 }
