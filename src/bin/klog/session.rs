@@ -18,7 +18,7 @@ use crate::advice;
 use crate::client_file::{self, BROKERS, ClientFile};
 use crate::exit::cluster::{failure, no_controller};
 use crate::exit::{self, Failure};
-use crate::flags::{in_kafkas_words, property, text, texts};
+use crate::flags::{in_kafkas_words, property, text, texts, typed_properties};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
 
@@ -329,7 +329,10 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     for (key, value) in own.defaults {
         client.set(key, value)?;
     }
-    for (key, value) in &profile.map(|profile| file.leaves(profile, talk)).unwrap_or_default() {
+    // What is set anew may be so because the profile's is of no use any more, such as a file that is gone.
+    let later: Vec<&str> = file.properties.iter().map(|(key, _)| key.as_str()).chain(typed_properties(matches).map(|(key, _)| key)).collect();
+    let of_profile = profile.map(|profile| file.leaves(profile, talk)).unwrap_or_default();
+    for (key, value) in of_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::replaces(later, key))) {
         client.set(key, value).with_context(|| format!("in the profile of {}", profiles::path().unwrap_or_default().display()))?;
     }
     for (key, value) in &file.properties {
