@@ -13,6 +13,7 @@ pub mod produce;
 pub mod profile;
 pub mod quota;
 pub mod relay;
+pub mod retention;
 pub mod serve;
 pub mod settings;
 pub mod top;

@@ -277,6 +277,11 @@ impl Drop for Producer {
 }
 
 impl TopicWriter {
+    /// Where its records go.
+    pub fn topic(&self) -> &TopicName {
+        &self.topic.name
+    }
+
     /// Takes a record; `tag` comes back with its outcome. Never waits. Gives the partition.
     #[inline]
     pub fn push(&mut self, record: &NewRecord<'_>, tag: u64) -> Result<PartitionIndex, PushError> {

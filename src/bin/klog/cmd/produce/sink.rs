@@ -1,6 +1,7 @@
 //! Hands records to the client with what the flags add to them.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use super::onlooker::Onlooker;
 use super::options::Options;
 use super::outcome::{self, Outcome};
 use super::writers::Writers;
+use crate::cmd::retention::Retention;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 use crate::report::count_of;
@@ -18,11 +20,15 @@ use crate::session::Session;
 use crate::signals::{Ready, StopFd};
 use crate::text::format::Format;
 use crate::text::row::Parsed;
+use crate::text::time::now_ms;
 
 /// So late the system may wake somebody up; what is later with `--rate` comes after a pause.
 const LATE_MAX: Duration = Duration::from_millis(10);
 /// See [`Sink::check_after_ms`].
 const CHECK_AFTER_MS: u64 = 100;
+
+/// Of records that were younger at the start, no topic is asked whether it keeps them.
+const YOUNG_MS: i64 = 60_000;
 
 /// Why brokers refuse the records and the commit of a transaction that is no more.
 const ENDED_BY_OTHERS: &str =
@@ -48,6 +54,10 @@ pub struct Sink<'a> {
     hinted: bool,
     /// Whether the report wants to know when records are from.
     times_shown: bool,
+    /// The times of records that a topic may take for expired; none where nobody would hear of it.
+    old: Range<WallMs>,
+    retention: Retention,
+    talk: Talk,
     pace: Option<Pace>,
     /// Whether a transaction is open.
     is_open: bool,
@@ -107,6 +117,9 @@ impl<'a> Sink<'a> {
             teed: Vec::new(),
             hinted: false,
             times_shown: options.report.as_ref().is_some_and(Format::shows_time),
+            old: WallMs(0)..WallMs(if talk.quiet { 0 } else { now_ms() - YOUNG_MS }),
+            retention: Retention::default(),
+            talk,
             pace: options.rate.map(|rate| Pace { period: Duration::from_secs(1) / rate, due: Instant::now() }),
             is_open: false,
             open_records: 0,
@@ -178,6 +191,11 @@ impl<'a> Sink<'a> {
                 return Ok(());
             }
         };
+        if let Some(time) = timestamp.filter(|time| self.old.contains(time))
+            && let Some(text) = self.retention.check(None, (self.session, writer.topic()), time)
+        {
+            self.talk.note(format!("topic {text}"));
+        }
         if let Some(pace) = &mut self.pace {
             pace.sent(Instant::now());
         }

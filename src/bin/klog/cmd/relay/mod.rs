@@ -5,7 +5,6 @@
 
 mod group;
 pub mod note;
-mod retention;
 mod stall;
 pub mod trail;
 
@@ -21,13 +20,13 @@ use klog::client::{
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
 use super::place;
+use super::retention::Retention;
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::session::{LEADERLESS_MAX, Own, Session};
 use crate::signals::Stop;
 pub use group::refuse_group_of_others;
 use note::CopyNote;
-use retention::Retention;
 use stall::Stall;
 use trail::Trail;
 
@@ -184,7 +183,7 @@ impl<'a> Relay<'a> {
             writer.pin(self.target(topic));
             self.writers.insert(topic.clone(), (writer, route.clone()));
         }
-        self.retention.learn(self.to, routes);
+        self.retention.learn(self.to, routes.iter().map(|(source, route)| (source, &route.to)));
         Ok(())
     }
 
@@ -343,8 +342,8 @@ impl<'a> Relay<'a> {
         })?;
         self.bytes += bytes;
         self.burst_bytes += bytes;
-        if let Some(oldest) = oldest {
-            self.retention.check(self.talk, (self.from, &tp.topic), (self.to, &route.to), oldest);
+        if let Some(text) = oldest.and_then(|oldest| self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)) {
+            self.talk.warn(format!("the target {text}"));
         }
         if let ControlFlow::Break(Err(failure)) = flow {
             lock(&self.ledger).failures.entry(route.to.clone()).or_insert(failure);

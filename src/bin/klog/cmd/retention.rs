@@ -1,27 +1,29 @@
 //! Records keep their times, so a target may delete at once what its source would have kept. Owns the warning; must never hold a record back.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use klog::client::{ConfigEntry, ConfigResource};
 use klog::types::{TopicName, WallMs};
 
-use super::Route;
-use crate::output::Talk;
 use crate::session::Session;
 use crate::text::time::{now_ms, show_time};
+
+/// How long records wait for an answer that only a warning depends on.
+const ASK_MAX: Duration = Duration::from_secs(3);
 
 /// A topic in its cluster.
 pub type Side<'a> = (&'a Session, &'a TopicName);
 
-/// For each source: for how many milliseconds its target keeps them, while a warning may still be due.
+/// For each source, or target of records that come from no topic: for how many milliseconds its target keeps them, while a warning may still be due.
 #[derive(Default)]
 pub struct Retention(BTreeMap<TopicName, Option<i64>>);
 
 impl Retention {
     /// Asks about the targets of these sources, all together.
-    pub fn learn(&mut self, to: &Session, routes: &BTreeMap<TopicName, Route>) {
-        let new: Vec<_> = routes.iter().filter(|(source, _)| !self.0.contains_key(*source)).collect();
-        let targets: Vec<_> = new.iter().map(|(_, route)| ConfigResource::topic(route.to.as_str())).collect();
+    pub fn learn<'a>(&mut self, to: &Session, routes: impl Iterator<Item = (&'a TopicName, &'a TopicName)>) {
+        let new: Vec<_> = routes.filter(|(source, _)| !self.0.contains_key(*source)).collect();
+        let targets: Vec<_> = new.iter().map(|(_, target)| ConfigResource::topic(target.as_str())).collect();
         let described = to.wait(to.client.admin().describe_configs(&targets, false)).unwrap_or_default();
         for ((source, _), (_, entries)) in new.into_iter().zip(described) {
             self.0.extend(entries.ok().map(|entries| (source.clone(), kept_ms(&entries))));
@@ -33,23 +35,22 @@ impl Retention {
         self.0.remove(source);
     }
 
-    /// A record of that time has gone over: warns, once for each topic, where the target takes it for expired and the source keeps more.
-    pub fn check(&mut self, talk: Talk, from: Side<'_>, to: Side<'_>, oldest: WallMs) {
+    /// A record of that time goes over. Gives what is to be said of the target, once for each topic, where that takes it for expired and
+    /// no source keeps as little.
+    pub fn check(&mut self, from: Option<Side<'_>>, to: Side<'_>, oldest: WallMs) -> Option<String> {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
-        let ask = |(session, topic): Side<'_>| kept_ms(&session.topic_settings(topic.as_str()).ok()?);
-        let kept = self.0.entry(from.1.clone()).or_insert_with(|| ask(to));
+        let ask = |(session, topic): Side<'_>| {
+            let admin = session.client.admin().within(ASK_MAX);
+            kept_ms(&session.wait(admin.configs_of(ConfigResource::topic(topic.as_str()), false)).ok()?)
+        };
+        let kept = self.0.entry(from.unwrap_or(to).1.clone()).or_insert_with(|| ask(to));
         if kept.as_mut().is_some_and(is_expired) {
             // Who follows may have asked long ago.
             *kept = ask(to);
         }
-        let Some(ms) = kept.take_if(is_expired) else { return };
-        if ask(from).is_none_or(|source_ms| ms < source_ms) {
-            let (target, time) = (to.1, show_time(oldest.0));
-            talk.warn(format!(
-                "the target '{target}' has retention.ms={ms}, and may soon delete records as old as that of {time}: \
-                 with retention.ms=-1 it keeps them"
-            ));
-        }
+        let ms = kept.take_if(is_expired).filter(|ms| from.and_then(ask).is_none_or(|source_ms| *ms < source_ms))?;
+        let (target, time) = (to.1, show_time(oldest.0));
+        Some(format!("'{target}' has retention.ms={ms}, and may soon delete records as old as that of {time}: with retention.ms=-1 it keeps them"))
     }
 }
 
