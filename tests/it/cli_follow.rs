@@ -117,6 +117,19 @@ fn a_deleted_topic_ends_no_member_that_has_others() {
     member.expect("4\n");
 }
 
+#[test]
+fn a_member_that_follows_hears_that_its_topic_was_deleted() {
+    let node = Node::start_with(&["--set=group.consumer.min.heartbeat.interval.ms=50", "--set=group.consumer.heartbeat.interval.ms=50"]);
+    for protocol in ["classic", "consumer"] {
+        ok(&node, &["produce", "a"], b"1\n");
+        let soon = ["-X", "metadata.max.age.ms=50", "-X", "heartbeat.interval.ms=50", "--timeout", "60s"];
+        let mut member = Following::start(&node, &[&["a", "-g", protocol, "--protocol", protocol][..], &soon].concat());
+        member.expect("1\n");
+        ok(&node, &["topic", "delete", "a", "-y"], b"");
+        hears(&mut member, "a was deleted: it is read again when it is made again");
+    }
+}
+
 /// The member that shares partitions out misses a topic that is gone, and sees it come back.
 #[test]
 fn a_topic_that_is_made_again_is_read_again() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics};
+use klog::client::{ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics, together};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -12,6 +12,7 @@ use super::ends::Plan;
 use super::options::Options;
 use super::{POLL, Reading, TOLD_AFTER};
 use crate::advice::word;
+use crate::cmd::place::ASIDE_MAX;
 use crate::exit::{self, Failure};
 
 /// How long a member that ends waits until its group takes commits again.
@@ -137,6 +138,23 @@ impl Reading<'_> {
             self.ours.remove(tp);
             self.forget(tp, plan);
             plan.revoked(tp);
+        }
+    }
+
+    /// A group takes the partitions of a deleted topic away like any others. Who follows would go on waiting for its records.
+    pub(super) async fn tell_deleted(&mut self, taken: &BTreeSet<TopicPartition>) {
+        let client = self.consumer.client();
+        let topics = Vec::from_iter(BTreeSet::from_iter(taken.iter().map(|tp| tp.topic.clone())));
+        let asked = async {
+            let cluster = client.metadata(Topics::Named(&topics)).await.ok()?;
+            // One that we may not see any more is missing there, too.
+            Some(together(topics.iter().filter(|topic| !cluster.topics.contains_key(*topic)).map(|topic| client.topic_now(topic, false))).await)
+        };
+        for found in tokio::time::timeout(ASIDE_MAX, asked).await.ok().flatten().unwrap_or_default() {
+            if let Err(ClientError::UnknownTopic { topic }) = found {
+                self.talk.warn(format!("{topic} was deleted: it is read again when it is made again"));
+                self.outside_told = true;
+            }
         }
     }
 

@@ -87,6 +87,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
+        outside_told: false,
         first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
@@ -197,6 +198,8 @@ struct Reading<'a> {
     in_group: bool,
     /// What the group gave us. The consumer has what it takes away until the next poll, when others may have it.
     ours: BTreeSet<TopicPartition>,
+    /// Whether it was said why the group gives us nothing.
+    outside_told: bool,
     /// Where each partition ended when its first records came.
     first_ends: BTreeMap<TopicPartition, Offset>,
     /// The group, while somebody who gave a position has not heard whether it counts.
@@ -226,7 +229,7 @@ impl Reading<'_> {
             progress.clear();
         }
         let (mut last_record, mut last_fetched) = (Instant::now(), Instant::now());
-        let (mut outside_since, mut outside_told) = (last_record, false);
+        let mut outside_since = last_record;
         let (mut cut_off, mut reasons_told) = (false, BTreeSet::new());
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
@@ -291,8 +294,8 @@ impl Reading<'_> {
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
                 last_record = Instant::now();
-                if !outside_told && TOLD_AFTER <= outside_since.elapsed() {
-                    outside_told = true;
+                if !self.outside_told && TOLD_AFTER <= outside_since.elapsed() {
+                    self.outside_told = true;
                     let why = self.consumer.group_trouble().map(|(_, error)| error.to_string());
                     let why = why.as_deref().unwrap_or("it may wait for a member that is gone (klog group describe)");
                     self.talk.note(format!("the group has given us nothing yet: {why}"));
@@ -368,6 +371,9 @@ impl Reading<'_> {
                 }
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
+                if !plan.has_end() {
+                    self.tell_deleted(&partitions).await;
+                }
             }
             Event::Lost(partitions) => {
                 self.tell_put_out();
