@@ -118,3 +118,20 @@ fn who_follows_for_a_script_tells_at_once_what_is_refused() {
     ok(&to, &["topic", "create", "x_y"], b"");
     Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), to.address(), "--follow", "--json"])).says("x_y");
 }
+
+/// Without a position there, its readers would begin at the end once they have come over.
+#[test]
+fn a_group_is_moved_in_an_empty_partition_of_a_target_that_was_made_beforehand() {
+    let (from, to) = (Node::start(), Node::start());
+    let mirror = ["mirror", from.address(), to.address(), "--groups", "g"];
+    ok(&to, &["topic", "create", "t"], b"");
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    ok(&from, &["group", "reset", "g", "-t", "t", "--to", "latest", "-y"], b"");
+    ok(&from, &["topic", "trim", "t", "-o", "end", "-y"], b"");
+    ok(&from, &mirror, b"");
+    check(&to, &["group", "export", "g"], "t,0,0\n");
+    ok(&from, &["produce", "t"], b"3\n");
+    ok(&from, &["topic", "trim", "t", "-o", "end", "-y"], b"");
+    let told = String::from_utf8(klog(&from, &mirror, b"").stderr).unwrap();
+    assert!(told.contains("offset 2 was trimmed away before it was read"), "{told}");
+}

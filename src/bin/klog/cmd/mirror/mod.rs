@@ -242,7 +242,7 @@ impl Mirror {
         tps.retain(|tp| !read.contains(tp));
         let mut target = Ends::read(&self.to, &tps)?;
         let as_of = self.from.client.cluster();
-        let noted = self.noted(&tps, &as_of, &mut target)?;
+        let mut noted = self.noted(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let written = if follow { Ends::default() } else { Ends::read(&self.from, &tps)? };
         let mut ends = Ends::read_as(&self.from, &tps, isolation)?;
@@ -269,6 +269,11 @@ impl Mirror {
             total += (end - at).get();
             if follow || at < end {
                 positions.push((tp.clone(), Position::resumed(at, epoch), (!follow).then_some(end)));
+            } else if noted.get(tp).is_none_or(|(_, trail)| *trail == Trail::default()) {
+                // It has no records, but groups have positions in it, and the next run is to tell what it has missed.
+                let mut trail = Trail::default();
+                (trail.topic, trail.target) = (as_of.topic_id(&tp.topic), self.to.client.cluster().topic_id(&tp.topic));
+                noted.insert(tp.clone(), (at, trail));
             }
         }
         Ok(Begin { positions, noted, as_of, total })
