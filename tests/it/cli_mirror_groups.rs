@@ -135,3 +135,18 @@ fn a_group_is_moved_in_an_empty_partition_of_a_target_that_was_made_beforehand()
     let told = String::from_utf8(klog(&from, &mirror, b"").stderr).unwrap();
     assert!(told.contains("offset 2 was trimmed away before it was read"), "{told}");
 }
+
+/// As all that come from one container image have.
+#[test]
+fn two_clusters_with_one_id_are_two() {
+    let (from, data) = (Node::start(), tempfile::tempdir().unwrap());
+    std::fs::copy(from.data().join("meta.properties"), data.path().join("meta.properties")).unwrap();
+    let to = Node::open(data.path(), &[]);
+    let id = |node| serde_json::from_slice::<serde_json::Value>(&ok(node, &["cluster", "info", "--json"], b"")).unwrap()["id"].take();
+    assert!(id(&from).is_string() && id(&from) == id(&to));
+    for (record, all) in [("1\n", "1\n"), ("2\n", "1\n2\n")] {
+        ok(&from, &["produce", "t"], record.as_bytes());
+        ok(&from, &["mirror", from.address(), to.address()], b"");
+        check(&to, &["consume", "t", "-e"], all);
+    }
+}

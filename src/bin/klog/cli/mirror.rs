@@ -11,7 +11,8 @@ pub const VERB: Verb = Verb {
            and with --follow also what is changed or taken back later; settings that the target alone has stay, and those that \
            it does not know are left out with a warning, as is a retention, compaction lag or cleanup policy by which a topic that has records in the \
            target at the start might lose them. A run \
-           goes on where the last one to this target ended: its positions are those of a group in the source. A topic that the target \
+           goes on where the last one to this target ended: its positions are those of a group in the source (targets that share a \
+           cluster id, as those of one container image do, need a --name each). A topic that the target \
            does not have any more, or that was made again there, is mirrored from its start, and so is a partition that has lost records \
            there, behind those that it still has. Where that happens during a run, the run ends and the next one does it; --follow ends \
            for lost records only. With --follow, a topic that is deleted in the source \

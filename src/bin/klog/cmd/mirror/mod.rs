@@ -60,9 +60,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     refuse_without_acks(&to)?;
     [&from, &to].into_iter().for_each(Session::prefer_current);
     let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
-    if source.id.is_some() && source.id == target.id {
-        return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one").into());
-    }
+    refuse_same(&source, &target)?;
     let topics = chosen(matches, &source, &from.flag())?;
     // Topics that are named may be deleted and come again; otherwise new ones may come, too.
     let open = texts(matches, "topic").is_empty() || matches.get_flag("regex");
@@ -99,6 +97,15 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let named = |source: &Cluster| topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect();
     let later: Later<'_> = &|source| if open { chosen(matches, source, "").unwrap_or_default() } else { named(source) };
     mirror.run(&topics, mirror.follows.then_some(later))
+}
+
+/// The id alone does not tell: all clusters of one container image have the same. One cluster would show a topic on both sides.
+fn refuse_same(source: &Cluster, target: &Cluster) -> Result<(), Failure> {
+    let is_on_both = |topic: &TopicInfo| target.topics.get(&topic.name).is_some_and(|there| there.id == topic.id);
+    if source.id.is_some() && source.id == target.id && (source.topics.is_empty() || source.topics.values().any(is_on_both)) {
+        return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one"));
+    }
+    Ok(())
 }
 
 /// Topics by name or pattern; all but the brokers' own where none is named. `flag` leads to the source.
@@ -331,7 +338,7 @@ impl Mirror {
         if topics.is_empty() {
             return Ok(());
         }
-        let topics = self.make_all(topics, &*self.target()?)?;
+        let topics = self.make_all(topics, &*self.target(&source)?)?;
         if topics.is_empty() {
             return Ok(());
         }
@@ -349,13 +356,14 @@ impl Mirror {
         Ok(())
     }
 
-    /// The target as it is now.
-    fn target(&self) -> anyhow::Result<Arc<Cluster>> {
+    /// The target as it is now, beside this source.
+    fn target(&self, source: &Cluster) -> anyhow::Result<Arc<Cluster>> {
         let target = self.to.wait(self.to.client.metadata(Topics::All))?;
         if target.id != self.target_id {
             // Positions would be noted for the one before, and the next run would copy everything again.
             return Err(Failure::failed("other_cluster", "another cluster has taken the target's place").hint(FROM_ITS_START).into());
         }
+        refuse_same(source, &target)?;
         Ok(target)
     }
 
@@ -390,7 +398,7 @@ impl Mirror {
         let salvaged = failed.salvage();
         self.commit(&salvaged)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
-        let topics = self.make_all(later(&source), &*self.target()?)?;
+        let topics = self.make_all(later(&source), &*self.target(&source)?)?;
         anyhow::ensure!(!topics.is_empty(), "no topic is left to be mirrored");
         let mut begin = self.begin(&topics, &BTreeSet::new())?;
         // A commit has room for the last steps of a trail alone, and groups that lag need the earlier ones.
