@@ -8,8 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Copy topics, settings, records and the positions of groups to another cluster",
     more: "Partitions, keys, values, headers and timestamps stay as they are; offsets may differ, and what groups committed is \
            translated. A group that is further in the target stays there. What a topic was set in the source is set in the target, too, \
-           and with --follow also what is changed or taken back later; settings that the target alone has stay, and those that \
-           it does not know are left out with a warning, as is a retention, compaction lag or cleanup policy by which a topic that has records in the \
+           and with --follow also what is changed or taken back later; settings that the target alone has stay, and so do its defaults, \
+           with a warning where they keep less. Those that it does not know are left out with a warning, as is a retention, compaction lag or cleanup policy by which a topic that has records in the \
            target at the start might lose them. A run \
            goes on where the last one to this target ended: its positions are those of a group in the source (targets that share a \
            cluster id, as those of one container image do, need a --name each). A topic that the target \

@@ -88,6 +88,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         left_behind: RefCell::default(),
         unfitting: RefCell::default(),
         unknown_settings: RefCell::default(),
+        lower_defaults: RefCell::default(),
         talk,
     };
     if talk.dry {
@@ -176,6 +177,8 @@ struct Mirror {
     unfitting: RefCell<BTreeSet<String>>,
     /// Settings of topics that the target does not have, being of another age than the source.
     unknown_settings: RefCell<BTreeSet<String>>,
+    /// Settings by whose defaults the target keeps less than the source, each told once.
+    lower_defaults: RefCell<BTreeSet<String>>,
     talk: Talk,
 }
 

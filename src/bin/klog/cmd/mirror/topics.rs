@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigResource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo,
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo,
     try_together,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
@@ -13,7 +13,7 @@ use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
 use crate::cmd::settings::{POLICY, is_limit, keeps_less, policy_of};
-use crate::cmd::topic::copy::{like, own_settings};
+use crate::cmd::topic::copy::{like, own_of, own_settings};
 use crate::exit::Failure;
 
 /// How many topics are looked at each time for settings that were changed: each is asked for alone.
@@ -112,7 +112,9 @@ impl Mirror {
                 made => {
                     made?;
                     self.had_records.borrow_mut().insert(topic.name.clone(), false);
-                    return Ok(client.topic_made(&topic.name, topic.partitions.len()).await.map(drop)?);
+                    client.topic_made(&topic.name, topic.partitions.len()).await?;
+                    self.tell_what_it_drops(&topic.name, &settings_of(client, &topic.name).await, |name| new.configs.contains_key(name)).await;
+                    return Ok(());
                 }
             },
         };
@@ -127,10 +129,10 @@ impl Mirror {
     /// What the target has of the settings that the source has, or had. Nothing is set again that is so already: brokers before 2.3 cannot
     /// change single settings. Where the target does not say, all are set.
     pub(super) async fn settings_to_change(&self, topic: &TopicInfo, new: &NewTopic) -> Settings {
-        let mut before = own_settings(&self.to.client, &topic.name).await.unwrap_or_default();
-        let given = self.settings_given(&topic.name);
-        let alone = before.extract_if(.., |name, value| !new.configs.contains_key(name) && given.get(name) != Some(value)).collect();
-        self.tell_what_it_drops(&topic.name, alone).await;
+        let (entries, given) = (settings_of(&self.to.client, &topic.name).await, self.settings_given(&topic.name));
+        let mut before = own_of(&entries);
+        before.retain(|name, value| new.configs.contains_key(name) || given.get(name) == Some(value));
+        self.tell_what_it_drops(&topic.name, &entries, |name| new.configs.contains_key(name) || before.contains_key(name)).await;
         let may_matter = self.follows || new.configs.keys().any(|name| is_limit(name));
         if may_matter && !self.had_records.borrow().contains_key(&topic.name) {
             let is_empty = tokio::time::timeout(place::ASIDE_MAX, self.is_empty(&topic.name)).await == Ok(Some(true));
@@ -177,17 +179,26 @@ impl Mirror {
         Ok(())
     }
 
-    /// Of the settings that the target alone has. Somebody may have meant them, or an earlier run made them for an earlier topic of that name.
-    async fn tell_what_it_drops(&self, topic: &TopicName, alone: Settings) {
-        if alone.is_empty() {
-            return;
-        }
-        let entries = self.from.client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default();
-        for entry in &entries {
-            let (name, source) = (&entry.name, entry.value.as_deref().unwrap_or_default());
-            if let Some(target) = alone.get(name).filter(|target| keeps_less(policy_of(&entries), name, target, source)) {
+    /// Of the settings of the target that the source has no say in. Somebody may have meant them, an earlier run made them for an earlier topic
+    /// of that name, or they are what its brokers give all topics: that is told once.
+    async fn tell_what_it_drops(&self, topic: &TopicName, targets: &[ConfigEntry], is_mirrored: impl Fn(&str) -> bool) {
+        let sources = settings_of(&self.from.client, topic).await;
+        for entry in targets.iter().filter(|entry| !is_mirrored(&entry.name)) {
+            let (name, source) = (&entry.name, sources.iter().find(|source| source.name == entry.name));
+            let Some((target, source)) = entry.value.as_ref().zip(source.and_then(|source| source.value.as_ref())) else { continue };
+            if !keeps_less(policy_of(&sources), name, target, source) {
+                continue;
+            }
+            if entry.source == ConfigSource::Topic {
                 self.talk.warn(format!(
                     "topic '{topic}' has {name}={target} in the target, and keeps less there than with the source's {source}"
+                ));
+            } else if self.lower_defaults.borrow_mut().insert(name.clone()) {
+                self.talk.warn(format!(
+                    "topics such as '{topic}' have {name}={target} by the target's default, and keep less there than with the source's \
+                     {source}: klog topic config set{} {topic} {} changes it for one",
+                    self.to.flag(),
+                    word(&format!("{name}={source}"))
                 ));
             }
         }
@@ -281,6 +292,11 @@ impl Mirror {
         self.settings.replace(kept.into());
         self.left_settings.borrow_mut().extend(left.into_iter().filter(|(_, settings)| !settings.is_empty()));
     }
+}
+
+/// All settings of a topic; none where they are not said.
+async fn settings_of(client: &Client, topic: &TopicName) -> Vec<ConfigEntry> {
+    client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default()
 }
 
 /// What holds for a topic of the settings that delete records, whoever has set it.

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, Partitioner,
+    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, Partitioner,
     Position, TopicInfo, Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
@@ -289,7 +289,11 @@ pub async fn like(client: &Client, topic: &TopicInfo) -> Result<NewTopic, Client
 
 /// What was set for a topic alone.
 pub async fn own_settings(client: &Client, topic: &TopicName) -> Result<BTreeMap<String, String>, ClientError> {
-    let all = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
-    let own = all.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
-    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+    Ok(own_of(&client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?))
+}
+
+/// The same of all its settings.
+pub fn own_of(all: &[ConfigEntry]) -> BTreeMap<String, String> {
+    let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
+    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
 }
