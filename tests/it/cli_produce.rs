@@ -327,6 +327,19 @@ fn what_failed_before_stays_where_a_pipe_may_have_come_too_late_for_it() {
     }
 }
 
+/// As with `sed MISTAKE failed | klog produce --failed failed`.
+#[test]
+fn what_failed_before_stays_where_less_has_come_through_a_pipe() {
+    let node = node_with_topic();
+    for (input, stays) in [("", true), ("1\n", true), ("1\n2\n", false)] {
+        let folder = tempfile::tempdir().unwrap();
+        let failed = folder.path().join("failed");
+        fs::write(&failed, "1\n2\n").unwrap();
+        ok(&node, &["produce", "t", "--failed", failed.to_str().unwrap()], input.as_bytes());
+        assert_eq!(fs::read_to_string(folder.path().join("failed.before")).ok().as_deref(), stays.then_some("1\n2\n"), "{input:?}");
+    }
+}
+
 #[test]
 fn what_failed_before_is_read_to_its_end_also_where_it_can_get_no_other_name() {
     let (node, folder) = (node_with_topic(), tempfile::tempdir().unwrap());

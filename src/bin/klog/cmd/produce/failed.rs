@@ -2,7 +2,7 @@
 //! been read to its end. Must never know what the lines say.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -42,8 +42,8 @@ pub enum Came {
     Nowhere,
     /// A signal or a failure ended it.
     Part,
-    /// To its end.
-    Through,
+    /// To its end, after so many records.
+    Through(u64),
 }
 
 impl FailedFile {
@@ -66,7 +66,7 @@ impl FailedFile {
 
     /// Adds a line.
     pub fn keep(&mut self, line: &[u8]) {
-        self.may_be_missed |= matches!(self.earlier, Earlier::InPlace) && has_writer(&self.input);
+        self.may_be_missed |= matches!(self.earlier, Earlier::InPlace) && is_piped(&self.input, true);
         self.attempt(|failed| failed.begin_anew().and_then(|()| failed.file.write_all(line)));
     }
 
@@ -81,9 +81,14 @@ impl FailedFile {
             self.attempt(FailedFile::begin_anew);
         }
         self.flush();
+        // A filter that has failed ends its pipe like one that is done.
+        let is_read = |aside: &Path| match came {
+            Came::Through(records) => !(self.may_be_missed || (is_piped(&self.input, false) && has_more_lines(aside, records))),
+            Came::Nowhere | Came::Part => false,
+        };
         match (self.broken, self.earlier) {
             (Some(error), _) => Err(error),
-            (None, Earlier::Aside(aside)) if came == Came::Through && !self.may_be_missed => fs::remove_file(aside).map(|()| None),
+            (None, Earlier::Aside(aside)) if is_read(&aside) => fs::remove_file(aside).map(|()| None),
             (None, Earlier::Aside(aside)) => Ok(Some(aside)),
             (None, Earlier::Nothing | Earlier::InPlace) => Ok(None),
         }
@@ -124,10 +129,15 @@ fn behind_links(path: &Path) -> Option<PathBuf> {
     hops.last().filter(|_| !hops.iter().any(is_descriptor)).cloned()
 }
 
-/// Whether some of the input is a pipe or a socket that somebody may still write to.
-fn has_writer(input: &Input) -> bool {
+/// One that cannot be read may have.
+fn has_more_lines(path: &Path, count: u64) -> bool {
+    File::open(path).map_or(true, |file| BufReader::new(file).split(b'\n').nth(usize::try_from(count).unwrap_or(usize::MAX)).is_some())
+}
+
+/// Whether some of the input is a pipe or a socket; `still`: one that somebody may still write to.
+fn is_piped(input: &Input, still: bool) -> bool {
     let is_written = |found: io::Result<Metadata>| found.is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket());
-    let stdin = || is_written(behind(&io::stdin())) && !is_abandoned(&io::stdin());
+    let stdin = || is_written(behind(&io::stdin())) && !(still && is_abandoned(&io::stdin()));
     match input {
         Input::Stdin => stdin(),
         Input::Files(files) => files.iter().any(|path| if path.as_os_str() == "-" { stdin() } else { is_written(path.metadata()) }),

@@ -171,7 +171,7 @@ struct Fed {
 impl Fed {
     fn came(&self, went_well: bool) -> Came {
         match went_well && !(self.is_stopped || self.is_cut || self.has_missed) {
-            true => Came::Through,
+            true => Came::Through(self.records),
             false if self.records == 0 => Came::Nowhere,
             false => Came::Part,
         }
