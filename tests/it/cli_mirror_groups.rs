@@ -101,6 +101,8 @@ fn a_position_that_was_moved_by_hand_holds_for_the_same_target_alone() {
     }
     ok(&from, &[&mirror[..], &["--groups", "g"]].concat(), b"");
     check(&to, &["group", "export", "g"], "t,0,1\n");
+    let told = klog(&from, &["group", "reset", "m", "--to", "current", "-y"], b"").stderr;
+    assert!(String::from_utf8_lossy(&told).contains("one that runs now is no member, and commits over them"));
     back();
     ok(&from, &mirror, b"");
     check(&to, &["consume", "t", "-e"], "1\n2\n3\n3\n");

@@ -7,7 +7,8 @@ pub const VERB: Verb = Verb {
     name: "consume",
     about: "Read records, and follow what comes",
     more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: \
-           N:M, :end, @T1:T2, @TIME:+1h. The end of a range is not included. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
+           N:M, :end, @T1:T2, @TIME:+1h. The end of a range is not included. +N and -N count offsets, which markers of \
+           transactions, aborted and compacted records have too; --tail counts records. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
            duration back such as -1h. A date or time without an offset is local (TZ). \
            In a group, a position counts where the group has committed nothing yet. A position beyond the \
            end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \

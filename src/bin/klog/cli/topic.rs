@@ -228,7 +228,8 @@ const COPY: Verb = Verb {
 const TRIM: Verb = Verb {
     name: "trim",
     about: "Delete the records before a position",
-    more: "A date or time without an offset is local (TZ). \
+    more: "+N and -N count offsets, which markers of transactions, aborted and compacted records have too: fewer than N records may be \
+           left after -N. A date or time without an offset is local (TZ). \
            A time more than a day ahead is refused: it would mean all records, which is written 'end'.",
     examples: &[("klog topic trim orders -o @-7d", "all that is older than seven days")],
     flags: &[TOPIC, one("offset", "POSITION", "Keep from here on: N, +N, -N, end or @TIME").short('o').required(), PARTITIONS, YES, DRY],
