@@ -195,3 +195,22 @@ fn nodes_that_do_not_run_are_not_in_sync() {
     let shown = place.words("top --once").stdout;
     assert!(shown.lines().any(|line| line.starts_with('t') && line.contains("1/3")), "{shown}");
 }
+
+/// The last one in sync stays on that list.
+#[test]
+fn a_partition_whose_only_replica_is_out_is_not_well() {
+    let place = Place::with_nodes(3);
+    place.words("topic create t --assign 1,2").good();
+    place.cluster("isolate 2").good();
+    let brokers = place.cluster("status --json").good().stdout;
+    let first = serde_json::from_str::<Value>(&brokers).unwrap()["nodes"][0]["address"].as_str().unwrap().to_owned();
+    let counts = |words: &str| {
+        let shown: Value = serde_json::from_str(&place.words(words).stdout).unwrap();
+        (shown["under_replicated"] == 1 && shown["offline"] == 1).then_some(())
+    };
+    for words in ["cluster status --json".to_owned(), format!("top --json --interval 50ms -b {first}")] {
+        until(&words, LONG, || counts(&words));
+    }
+    let sick = place.words(&format!("topic describe t --health under-replicated --no-headers -b {first}")).good().stdout;
+    assert!(sick.starts_with("t\t1\t"), "{sick}");
+}

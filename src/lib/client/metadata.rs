@@ -50,6 +50,13 @@ pub struct PartitionInfo {
     pub offline: Vec<BrokerId>,
 }
 
+impl PartitionInfo {
+    /// Who is in sync and there: the last replica in sync stays in [`PartitionInfo::in_sync`] when it is offline.
+    pub fn synced(&self) -> impl Iterator<Item = BrokerId> {
+        self.in_sync.iter().copied().filter(|id| !self.offline.contains(id))
+    }
+}
+
 /// A snapshot of a cluster. Topics are those that were asked for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {

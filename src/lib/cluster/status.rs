@@ -165,12 +165,12 @@ async fn ask_one(state: &ClusterState, node: &NodeState) -> Option<Said> {
 }
 
 /// Without a majority nobody writes down that a node is gone, and the others go on saying what was: a node that does not run has nothing in
-/// sync and leads nobody, whatever is said.
+/// sync and leads nobody, whatever is said. And the last replica in sync stays on that list when it is offline.
 fn partitions(state: &ClusterState, said: &Said) -> Partitions {
     let living: Vec<i32> = state.living().iter().map(|id| id.get()).collect();
     let mut partitions = Partitions::default();
     for partition in said.metadata.topics.iter().flat_map(|topic| &topic.partitions) {
-        let synced = partition.isr_nodes.iter().filter(|id| living.contains(id)).count();
+        let synced = partition.isr_nodes.iter().filter(|id| living.contains(id) && !partition.offline_replicas.contains(id)).count();
         partitions.all_count += 1;
         partitions.short_count += usize::from(synced < partition.replica_nodes.len());
         partitions.offline_count += usize::from(!living.contains(&partition.leader_id));
@@ -187,9 +187,9 @@ fn status_of(state: &ClusterState, node: &NodeState, said: Option<&Said>, answer
     let lives = process.is_some();
     let leads = |leader: i32| lives && leader == id.get();
     let in_sync = partitions.clone().map(|all| {
-        let (held, synced) = (all.clone(), all);
-        let held = held.filter(|partition| partition.replica_nodes.contains(&id.get()));
-        (synced.filter(|partition| lives && partition.isr_nodes.contains(&id.get())).count(), held.count())
+        let held = all.filter(|partition| partition.replica_nodes.contains(&id.get()));
+        let there = held.clone().filter(|partition| lives && !partition.offline_replicas.contains(&id.get()));
+        (there.filter(|partition| partition.isr_nodes.contains(&id.get())).count(), held.count())
     });
     let other = |(one, two): &(i32, i32)| match id.get() {
         me if me == *one => BrokerId::new(*two),

@@ -92,7 +92,7 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
     // Without a majority nobody writes that down, and the others go on saying what was.
     for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
         partition.leader.take_if(|leader| gone.contains(leader));
-        partition.in_sync.retain(|id| !gone.contains(id));
+        partition.in_sync = partition.synced().filter(|id| !gone.contains(id)).collect();
     }
     let mut look = Look {
         at: began.elapsed(),
@@ -101,8 +101,9 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
         ..Look::default()
     };
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
-        look.partitions.0 += 1;
-        look.partitions.1 += usize::from(partition.in_sync.len() < partition.replicas.len());
+        look.partitions.all_count += 1;
+        look.partitions.short_count += usize::from(partition.in_sync.len() < partition.replicas.len());
+        look.partitions.offline_count += usize::from(partition.leader.is_none() && !partition.has_hidden_leader);
         let mut held = |id: BrokerId, count: fn(&mut Held)| count(look.held.entry(id).or_default());
         partition.leader.iter().for_each(|id| held(*id, |held| held.led += 1));
         partition.in_sync.iter().for_each(|id| held(*id, |held| held.synced += 1));

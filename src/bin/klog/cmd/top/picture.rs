@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klog::client::TopicInfo;
-use klog::cluster::{NodeStatus, Role, Status};
+use klog::cluster::{NodeStatus, Partitions, Role, Status};
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
 
@@ -24,8 +24,8 @@ pub struct Look {
     pub brokers: BTreeMap<BrokerId, String>,
     /// How many partitions each broker leads, has in sync, and has.
     pub held: BTreeMap<BrokerId, Held>,
-    /// How many partitions there are, and how many of them lack a replica.
-    pub partitions: (usize, usize),
+    /// How many partitions there are, and how many of them lack a replica or a leader.
+    pub partitions: Partitions,
     /// The topics that were asked for.
     pub topics: BTreeMap<TopicName, TopicLook>,
     /// All groups.
@@ -110,7 +110,7 @@ pub struct Picture {
     records_per_second: Option<f64>,
     bytes_per_second: Option<f64>,
     measured: Option<Duration>,
-    partitions: (usize, usize),
+    partitions: Partitions,
 }
 
 /// A node or broker.
@@ -205,10 +205,11 @@ impl Picture {
             Some(status) => format!("cluster '{}'", status.name),
             None => count_of(now.brokers.len() as u64, "broker"),
         };
-        let (all, short) = self.partitions;
+        let Partitions { all_count, short_count, offline_count, .. } = self.partitions;
+        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} have no leader") };
         let (records, bytes) = (shown_rate(self.records_per_second), shown_bytes(self.bytes_per_second));
-        let all = count_of(all as u64, "partition");
-        format!("{whose}  {all}, {short} lack a replica  {records} records/s  {bytes}")
+        let all = count_of(all_count as u64, "partition");
+        format!("{whose}  {all}, {short_count} lack a replica{offline}  {records} records/s  {bytes}")
     }
 
     /// As a script reads it.
@@ -216,7 +217,8 @@ impl Picture {
         json!({
             "measured_seconds": self.measured.map(|measured| measured.as_secs_f64()),
             "records_per_second": self.records_per_second, "bytes_per_second": self.bytes_per_second,
-            "partitions": self.partitions.0, "under_replicated": self.partitions.1,
+            "partitions": self.partitions.all_count, "under_replicated": self.partitions.short_count,
+            "offline": self.partitions.offline_count,
             "nodes": self.nodes.iter().map(NodeRow::json).collect::<Vec<_>>(),
             "topics": self.topics.iter().map(TopicRow::json).collect::<Vec<_>>(),
             "groups": self.groups.iter().map(GroupRow::json).collect::<Vec<_>>(),
@@ -425,7 +427,7 @@ pub mod tests {
             controller: Some(id(2)),
             brokers: [(id(1), "h:1".to_owned()), (id(2), "h:2".to_owned())].into(),
             held: [(id(1), Held { led: 1, synced: 1, all: 1 })].into(),
-            partitions: (topics.len(), 0),
+            partitions: Partitions { all_count: topics.len(), ..Partitions::default() },
             topics: topics.into_iter().collect(),
             groups: groups.iter().map(group).collect(),
             local: None,

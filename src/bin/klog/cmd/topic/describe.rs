@@ -125,7 +125,7 @@ fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<(ByTopic<V
 }
 
 fn is_sick(health: &str, partition: &PartitionInfo, configs: Option<&Vec<ConfigEntry>>) -> bool {
-    let in_sync = partition.in_sync.len();
+    let in_sync = partition.synced().count();
     match health {
         "offline" => partition.leader.is_none(),
         "under-replicated" => in_sync < partition.replicas.len(),
@@ -133,7 +133,7 @@ fn is_sick(health: &str, partition: &PartitionInfo, configs: Option<&Vec<ConfigE
         _ => {
             let entries = configs.into_iter().flatten();
             let min = entries.filter(|entry| entry.name == "min.insync.replicas").find_map(|entry| entry.value.as_ref()?.parse().ok());
-            // The last one in sync stays on the list when it is gone. Some services name no replicas.
+            // Some services name no replicas.
             partition.leader.is_none() || (in_sync < min.unwrap_or(1) && !partition.replicas.is_empty())
         }
     }
