@@ -190,6 +190,11 @@ async fn neither_a_coordinator_that_cannot_load_nor_a_move_falsifies_other_figur
     nodes.ask(2, 0, &moving).await;
     shows("kafka_topic_partition_replicas{topic=\"t\",partition=\"0\"} 2\n");
     shows("underreplicatedpartitions 1\n");
+    let printed = |words: &str| {
+        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    assert_eq!(printed("topic describe t --health under-replicated --no-headers"), "");
 }
 
 #[test]

@@ -5,12 +5,13 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, Partitioner,
+    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner,
     Position, TopicInfo, Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
+use super::moves::Moves;
 use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::note::{CopyNote, Keeper};
@@ -103,7 +104,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let mut new = session.wait(like(&session.client, &source))?;
             new.name = to.to_string();
             new.partitions = Some(count);
-            new.replicas = replicas.or_else(|| session.wait(replicas_count(&session.client, &source)));
+            new.replicas = replicas.or_else(|| i16::try_from(Moves::of(&session, [&source]).replicas_count(&source)).ok());
             let given = texts(matches, "config").into_iter().map(setting).collect::<Result<Vec<_>, _>>()?;
             new.configs.extend(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
             for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
@@ -263,18 +264,6 @@ fn done(
         talk.note(format!("{}, {} from {from} to {to} in {seconds:.2} s", count_of(records, "record"), size_of(bytes)));
     }
     if cut.is_none() { Ok(()) } else { Err(Silent(FAILED).into()) }
-}
-
-/// How many replicas a topic has, or will have: while it moves, brokers name the old and the new ones together.
-async fn replicas_count(client: &Client, topic: &TopicInfo) -> Option<i16> {
-    // Only these can be moving, and not everybody may ask.
-    let short = topic.partitions.iter().filter(|partition| partition.in_sync.len() < partition.replicas.len());
-    let short: Vec<_> = short.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index }).collect();
-    let moving = if short.is_empty() { Vec::new() } else { client.admin().list_reassignments(Some(&short)).await.unwrap_or_default() };
-    let count = |partition: &PartitionInfo| {
-        moving.iter().find(|moving| moving.tp.partition == partition.index).map_or(partition.replicas.len(), |moving| moving.target().len())
-    };
-    topic.partitions.iter().map(count).max().and_then(|count| i16::try_from(count).ok())
 }
 
 /// A topic with the partitions and own settings of another one.

@@ -7,7 +7,8 @@ use klog::client::{ClientError, ConfigEntry, ConfigResource, ConfigSource, Isola
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{SHOWN_WITHIN, find};
+use super::moves::Moves;
+use super::{SHOWN_WITHIN, find, tp};
 use crate::cmd::settings::{config_json, source_of, value_of};
 use crate::exit;
 use crate::flags::{text, texts};
@@ -27,6 +28,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let internal = health.is_some() || !texts(matches, "topic").is_empty();
     let (topics, missing) = find(&session, matches, internal)?;
     let (configs, untold) = configs(&session, &topics)?;
+    let moves = Moves::of(&session, topics.iter().filter(|_| health == Some("under-replicated")));
     let partitions: Vec<(&TopicInfo, &PartitionInfo)> =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition))).collect();
     let tps: Vec<TopicPartition> = partitions.iter().map(|(topic, partition)| tp(topic, partition)).collect();
@@ -43,11 +45,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "topics", HEADERS);
     let mut objects: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for (topic, partition) in &partitions {
-        let sick = |health| is_sick(health, partition, configs.get(topic.name.as_str()));
+        let tp = tp(topic, partition);
+        let sick = |health| is_sick(health, partition, moves.adding_count(&tp), configs.get(topic.name.as_str()));
         if !health.is_none_or(sick) {
             continue;
         }
-        let tp = tp(topic, partition);
         let at = |offsets: &Offsets| offsets.get(&tp).copied().flatten();
         let ids = |ids: &[klog::types::BrokerId]| ids.iter().map(|id| id.get()).collect::<Vec<_>>();
         let (leader, epoch) = (partition.leader.map(|id| id.get()), partition.epoch.map(|epoch| epoch.get()));
@@ -100,10 +102,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     outcome
 }
 
-fn tp(topic: &TopicInfo, partition: &PartitionInfo) -> TopicPartition {
-    TopicPartition { topic: topic.name.clone(), partition: partition.index }
-}
-
 async fn offsets(session: &Session, tps: &[TopicPartition], spec: OffsetSpec, isolation: Isolation) -> Result<Offsets, ClientError> {
     let asked: Vec<(TopicPartition, OffsetSpec)> = tps.iter().map(|tp| (tp.clone(), spec)).collect();
     let each = session.client.admin().within(SHOWN_WITHIN).list_offsets(&asked, isolation).await?;
@@ -124,11 +122,11 @@ fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<(ByTopic<V
     Ok((told, untold))
 }
 
-fn is_sick(health: &str, partition: &PartitionInfo, configs: Option<&Vec<ConfigEntry>>) -> bool {
+fn is_sick(health: &str, partition: &PartitionInfo, adding_count: usize, configs: Option<&Vec<ConfigEntry>>) -> bool {
     let in_sync = partition.synced().count();
     match health {
         "offline" => partition.leader.is_none(),
-        "under-replicated" => in_sync < partition.replicas.len(),
+        "under-replicated" => in_sync + adding_count < partition.replicas.len(),
         // The flag knows three words; this is the third one.
         _ => {
             let entries = configs.into_iter().flatten();

@@ -7,6 +7,7 @@ use klog::client::{Isolation, OffsetSpec, TopicInfo};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use serde_json::json;
 
+use super::moves::Moves;
 use super::{SHOWN_WITHIN, find};
 use crate::output::Talk;
 use crate::report::{Report, or_dash, size_of};
@@ -22,11 +23,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         missing.into_iter().for_each(|missing| report.fail(json!({ "name": missing.name }), missing.failure));
         return report.finish();
     }
+    let moves = Moves::of(&session, &topics);
     let counts = counts(&session, &topics, talk);
     let sizes = sizes(&session, &topics, talk);
     let mut report = Report::new(talk, "topics", &["topic", "partitions", "replicas", "records", "size"]);
     for topic in &topics {
-        let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0);
+        let replicas = moves.replicas_count(topic);
         let (records, bytes) = (counts.get(&topic.name).copied(), sizes.get(&topic.name).copied());
         let row = vec![
             topic.name.to_string(),

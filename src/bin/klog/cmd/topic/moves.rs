@@ -1,0 +1,40 @@
+//! Partitions that are being moved, for who counts replicas: meanwhile brokers name the old and the new ones together.
+
+use std::collections::BTreeMap;
+
+use klog::client::{PartitionInfo, Reassignment, TopicInfo};
+use klog::types::TopicPartition;
+
+use super::{SHOWN_WITHIN, tp};
+use crate::session::Session;
+
+/// The moves that are under way; none where they are not told soon, or not to us.
+#[derive(Debug, Default)]
+pub struct Moves(BTreeMap<TopicPartition, Reassignment>);
+
+impl Moves {
+    /// Asks about these topics, where any of them can be moving.
+    pub fn of<'a>(session: &Session, topics: impl IntoIterator<Item = &'a TopicInfo>) -> Moves {
+        let short = |topic: &'a TopicInfo| {
+            topic.partitions.iter().filter(|partition| partition.in_sync.len() < partition.replicas.len()).map(|partition| tp(topic, partition))
+        };
+        let short: Vec<TopicPartition> = topics.into_iter().flat_map(short).collect();
+        if short.is_empty() {
+            return Moves::default();
+        }
+        let admin = session.client.admin();
+        let moving = session.wait(async { tokio::time::timeout(SHOWN_WITHIN, admin.list_reassignments(Some(&short))).await });
+        Moves(moving.into_iter().flatten().flatten().map(|moving| (moving.tp.clone(), moving)).collect())
+    }
+
+    /// How many replicas a topic has, or will have.
+    pub fn replicas_count(&self, topic: &TopicInfo) -> usize {
+        let count = |partition: &PartitionInfo| self.0.get(&tp(topic, partition)).map_or(partition.replicas.len(), |moving| moving.target().len());
+        topic.partitions.iter().map(count).max().unwrap_or(0)
+    }
+
+    /// How many replicas of a partition are on their way: as in Kafka, they are not missed.
+    pub fn adding_count(&self, tp: &TopicPartition) -> usize {
+        self.0.get(tp).map_or(0, |moving| moving.adding.len())
+    }
+}
