@@ -62,6 +62,8 @@ fn a_node_tells_prometheus_how_it_is() {
         ("kafka_controller_kafkacontroller_activecontrollercount", 1.0),
         ("kafka_controller_kafkacontroller_offlinepartitionscount", 0.0),
         ("kafka_server_replicamanager_underreplicatedpartitions", 0.0),
+        ("kafka_server_replicamanager_underminisrpartitioncount", 0.0),
+        ("klog_consumergroup_unloaded_partitions", 0.0),
         ("kafka_server_replicamanager_leadercount", 52.0),
         ("kafka_topic_partition_current_offset{topic=\"orders\",partition=\"1\"}", 10.0),
         ("kafka_topic_partition_in_sync_replica{topic=\"orders\",partition=\"0\"}", 1.0),
@@ -185,6 +187,8 @@ async fn neither_a_coordinator_that_cannot_load_nor_a_move_falsifies_other_figur
     nodes.kill(3);
     shows("leadercount 3\n");
     shows("kafka_consumergroup_members{consumergroup=\"b\"}");
+    // Not t, which can have no more than it has.
+    shows("underminisrpartitioncount 1\n");
     let partitions = vec![RequestPartition { partition_index: 0, replicas: Some(vec![2, 3]) }];
     let moving = AlterPartitionReassignmentsRequest { topics: vec![RequestTopic { name: "t".into(), partitions }], ..<_>::default() };
     nodes.ask(2, 0, &moving).await;

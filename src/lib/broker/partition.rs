@@ -451,6 +451,11 @@ impl Partition {
         self.lock().replica.high_watermark()
     }
 
+    /// See [`Replica::is_below_min`].
+    pub fn is_below_min(&self) -> bool {
+        self.lock().replica.is_below_min()
+    }
+
     /// See [`Replica::has`].
     pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
         self.lock().replica.has(follower, at)

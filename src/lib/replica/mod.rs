@@ -521,7 +521,7 @@ impl Replica {
     fn wait(&mut self, now: Tick, ticket: Ticket, (upto, epoch): (Offset, LeaderEpoch), deadline: Tick, out: &mut Vec<Effect>) {
         let outcome = if !self.is_leader() || epoch < self.leads_since || self.may_be_replaced() {
             Outcome::LeaderChanged
-        } else if self.in_sync() < self.required() {
+        } else if self.is_below_min() {
             Outcome::TooFewInSync
         } else if self.is_committed(upto) {
             Outcome::Committed
@@ -543,13 +543,18 @@ impl Replica {
         self.rules.min_in_sync.min(count(self.assignment.replicas.len()))
     }
 
+    /// Whether too few are in sync for a write with `acks=all`.
+    pub fn is_below_min(&self) -> bool {
+        self.in_sync() < self.required()
+    }
+
     /// Moves the high watermark to the smallest log end among those that count, where this node leads and the ISR is large enough.
     fn advance(&mut self, now: Tick, out: &mut Vec<Effect>) {
         if !self.is_leader() {
             self.rested_to = Offset::ZERO;
             return;
         }
-        if self.in_sync() < self.required() {
+        if self.is_below_min() {
             self.rested_to = self.log_end;
             return;
         }

@@ -83,9 +83,9 @@ impl Node {
         Ok(found)
     }
 
-    /// The same of those partitions that are read by now. One that lacks replicas may not be for as long as that lasts.
-    pub fn read_loaded_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Vec<R> {
-        self.groups.coordinators.here(self).iter().filter_map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups))).collect()
+    /// The same without waiting: nothing of a partition that is not read by now. One that lacks replicas may not be for as long as that lasts.
+    pub fn read_loaded_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Vec<Option<R>> {
+        self.groups.coordinators.here(self).iter().map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups))).collect()
     }
 
     /// The partition of `__consumer_offsets` that holds a group, where this node leads it.

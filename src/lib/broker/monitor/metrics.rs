@@ -101,6 +101,7 @@ fn cluster(node: &Node, page: &mut Page) {
 fn partitions(node: &Node, page: &mut Page) {
     let (image, me) = (node.metadata.image(), node.id());
     let (mut newest, mut oldest, mut in_sync, mut replicas, mut sizes) = (Samples::new(), Samples::new(), vec![], vec![], vec![]);
+    let mut below_min = 0;
     for partition in node.partitions.table().partitions() {
         let (tp, labels) = (partition.tp(), of(partition.tp()));
         if let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) {
@@ -108,10 +109,15 @@ fn partitions(node: &Node, page: &mut Page) {
         }
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
         let (Some(known), Ok(marks)) = (known.filter(|known| known.leader == Some(me)), partition.marks(None)) else { continue };
+        below_min += u32::from(partition.is_below_min());
         newest.push((labels.clone(), marks.high_watermark.get() as f64));
         oldest.push((labels.clone(), marks.log_start.get() as f64));
         in_sync.extend(node.controller().map(|_| (labels.clone(), known.isr.len() as f64)));
         replicas.push((labels, known.replicas.len() as f64));
+    }
+    if node.controller().is_some() {
+        let help = "Partitions led here that take no writes with acks=all, for fewer than min.insync.replicas are in sync.";
+        page.gauge("kafka_server_replicamanager_underminisrpartitioncount", help, f64::from(below_min));
     }
     page.add("kafka_topic_partition_current_offset", "gauge", "Where the next record becomes visible: its rate is records in.", newest);
     page.add("kafka_topic_partition_oldest_offset", "gauge", "Where the log begins.", oldest);
@@ -132,13 +138,15 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         };
         groups.list().map(one).collect::<Vec<_>>()
     });
+    let help = "Partitions of __consumer_offsets led here that are not read yet: their groups are served nowhere, and on no node's page.";
+    page.gauge("klog_consumergroup_unloaded_partitions", help, found.iter().filter(|groups| groups.is_none()).count() as f64);
     let [mut members, mut positions, mut lags, mut unknown]: [Samples; 4] = Default::default();
     let image = node.metadata.image();
     let is_in_sync = |tp: &TopicPartition| {
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
         !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
     };
-    for (group, members_count, committed) in found.into_iter().flatten() {
+    for (group, members_count, committed) in found.into_iter().flatten().flatten() {
         let group = format!("consumergroup=\"{}\"", escaped(&group));
         members.push((group.clone(), members_count as f64));
         let lags_if_all = lags.len() + committed.len();
