@@ -62,6 +62,20 @@ fn groups_that_move_while_they_are_listed_are_in_the_list() {
 }
 
 #[test]
+fn a_listing_that_runs_out_of_time_says_what_the_broker_has_said() {
+    let watched = with_a_group();
+    let loading = ListGroupsResponse { error_code: ErrorCode::CoordinatorLoadInProgress.code(), ..Default::default() };
+    let (is_asked, (_holds, held)) = (AtomicBool::default(), std::sync::mpsc::channel::<()>());
+    watched.answers_some(move |_: ListGroupsRequest| {
+        if is_asked.swap(true, Ordering::SeqCst) {
+            let _ = held.recv();
+        }
+        Some(loading.clone())
+    });
+    ends(&watched.node, "group list -X default.api.timeout.ms=3000", 1, "COORDINATOR_LOAD_IN_PROGRESS");
+}
+
+#[test]
 fn no_topic_is_pruned_where_a_move_was_refused() {
     let watched = Watched::start();
     ok(&watched.node, &["topic", "create", "t", "old"], b"");

@@ -78,14 +78,18 @@ impl Admin {
         code: fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
         let (until, rest) = (Instant::now() + self.patience, self.client.config().retry_backoff);
+        let mut refusal = None;
         loop {
             let left = until.saturating_duration_since(Instant::now());
             let answered = Admin::ask(self.client.clone(), broker, request.clone(), left).await;
             match answered.and_then(|response| ClientError::check(|| format!("broker {broker}"), code(&response), None).map(|()| response))
             {
                 Err(error) if error.is_retriable() && !error.is_connecting() && Instant::now() + rest < until => {
+                    refusal = Some(error);
                     tokio::time::sleep(rest).await
                 }
+                // The last try had only what was left of the time, and more of that may not help.
+                Err(error @ ClientError::Timeout { .. }) => return Err(refusal.unwrap_or(error)),
                 answered => return answered,
             }
         }
