@@ -5,6 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use crate::cli_consume::Following;
 use crate::cli_records::{klog, lines, ok};
 use crate::place::Place;
 use crate::support::{LONG, Node, ending_signals, until};
@@ -213,4 +214,16 @@ fn a_partition_whose_only_replica_is_out_is_not_well() {
     }
     let sick = place.words(&format!("topic describe t --health under-replicated --no-headers -b {first}")).good().stdout;
     assert!(sick.starts_with("t\t1\t"), "{sick}");
+}
+
+#[test]
+fn a_member_that_has_committed_nothing_in_a_partition_may_lag_there() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["produce", "t", "-p", "1"], lines(1..=7).as_bytes());
+    ok(&node, &["group", "reset", "g", "-t", "t:0", "--to", "0", "-y"], b"");
+    let mut member = Following::start(&node, &["t", "-g", "g", "-X", "enable.auto.commit=false"]);
+    member.expect(&lines(1..=7));
+    let shown = String::from_utf8(ok(&node, &["top", "--interval", "50ms"], b"")).unwrap();
+    assert!(shown.contains("g\tStable\t1\t0 (+7?)\t"), "{shown}");
 }

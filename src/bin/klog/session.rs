@@ -330,7 +330,8 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         client.set(key, value)?;
     }
     // What is set anew may be so because the profile's is of no use any more, such as a file that is gone.
-    let later: Vec<&str> = file.properties.iter().map(|(key, _)| key.as_str()).chain(typed_properties(matches).map(|(key, _)| key)).collect();
+    let later: Vec<&str> =
+        file.properties.iter().map(|(key, _)| key.as_str()).chain(typed_properties(matches).map(|(key, _)| key)).collect();
     let of_profile = profile.map(|profile| file.leaves(profile, talk)).unwrap_or_default();
     for (key, value) in of_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::replaces(later, key))) {
         client.set(key, value).with_context(|| format!("in the profile of {}", profiles::path().unwrap_or_default().display()))?;

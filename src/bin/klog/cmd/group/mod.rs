@@ -148,10 +148,14 @@ impl Lags {
         self.ends.of(tp).map(|(start, end)| lag_of(start, end, committed))
     }
 
-    /// Says what a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is well.
+    /// How many records a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is well.
+    pub fn uncounted(&self, info: &GroupInfo, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> u64 {
+        let without = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned).filter(|tp| !committed.contains_key(tp)));
+        without.into_iter().filter_map(|tp| self.ends.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum()
+    }
+
     fn tell_uncounted(&self, group: &Described, talk: Talk) {
-        let without = group.partitions().into_iter().filter(|tp| !group.committed.contains_key(tp));
-        let count: u64 = without.filter_map(|tp| self.ends.of(&tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum();
+        let count = self.uncounted(&group.info, &group.committed);
         if 0 < count && self.total(&group.committed).is_some() {
             let (name, records) = (&group.info.group, count_of(count, "record"));
             talk.warn(format!("the lag of group '{name}' leaves out partitions in which it has committed nothing, with {records}"));

@@ -104,7 +104,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
     let kept_for = offsets.iter().all(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
     if committed.values().any(|at| Keeper::of(&at.metadata).is_some()) {
-        talk.note(format!("group '{group}' has the positions of a mirror or a copy: one that runs now is no member, and commits over them"));
+        talk.note(format!(
+            "group '{group}' has the positions of a mirror or a copy: one that runs now is no member, and commits over them"
+        ));
     }
     for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, kept_for))? {
         match (outcome, plan.get(&tp)) {

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, PartitionInfo, TopicInfo,
-    try_together,
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic,
+    PartitionInfo, TopicInfo, try_together,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 
@@ -113,7 +113,8 @@ impl Mirror {
                     made?;
                     self.had_records.borrow_mut().insert(topic.name.clone(), false);
                     client.topic_made(&topic.name, topic.partitions.len()).await?;
-                    self.tell_what_it_drops(&topic.name, &settings_of(client, &topic.name).await, |name| new.configs.contains_key(name)).await;
+                    self.tell_what_it_drops(&topic.name, &settings_of(client, &topic.name).await, |name| new.configs.contains_key(name))
+                        .await;
                     return Ok(());
                 }
             },

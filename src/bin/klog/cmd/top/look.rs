@@ -179,7 +179,9 @@ async fn describe(admin: &Admin, group: String) -> (String, Said) {
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
-    let tps = groups.iter().flat_map(|(_, said)| said.committed.keys()).cloned().collect();
+    let members = groups.iter().flat_map(|(_, said)| &said.info).flat_map(|info| &info.members);
+    let tps =
+        groups.iter().flat_map(|(_, said)| said.committed.keys()).chain(members.flat_map(|member| &member.assigned)).cloned().collect();
     let lags = Lags::ask(&client.admin(), &client.cluster(), &tps).await?;
     let look = |said: &Said| {
         let counted = said.committed.iter().filter(|(tp, _)| lags.end(tp).is_some());
@@ -187,6 +189,7 @@ async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<S
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),
             lag: lags.total(&said.committed),
+            uncounted: said.info.as_ref().map_or(0, |info| lags.uncounted(info, &said.committed)),
             committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
         }
     };

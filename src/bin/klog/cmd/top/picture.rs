@@ -90,6 +90,8 @@ pub struct GroupLook {
     pub members: Option<usize>,
     /// How many records it has still to read.
     pub lag: Option<i64>,
+    /// How many more there are in partitions that its members have, and have committed nothing in.
+    pub uncounted: u64,
     /// What it committed, by which it shows how fast it reads.
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
@@ -347,7 +349,10 @@ impl GroupRow {
             self.name.clone(),
             or_dash(self.look.state.as_ref()),
             or_dash(self.look.members),
-            or_dash(self.look.lag),
+            match self.look {
+                GroupLook { lag: Some(lag), uncounted: more @ 1.., .. } => format!("{lag} (+{more}?)"),
+                GroupLook { lag, .. } => or_dash(lag),
+            },
             shown_rate(self.read_per_second),
         ]
     }
@@ -355,7 +360,7 @@ impl GroupRow {
     fn json(&self) -> Value {
         json!({
             "group": self.name, "state": self.look.state, "members": self.look.members, "lag": self.look.lag,
-            "read_per_second": self.read_per_second,
+            "uncounted": self.look.uncounted, "read_per_second": self.read_per_second,
         })
     }
 }
@@ -418,7 +423,7 @@ pub mod tests {
     pub fn look(seconds: u64, topics: Vec<(TopicName, TopicLook)>, groups: &[(&str, i64, i64)]) -> Look {
         let group = |(name, lag, committed): &(&str, i64, i64)| {
             let committed = [(tp(0), Offset::new(*committed).unwrap())].into();
-            let look = GroupLook { state: Some("Stable".to_owned()), members: Some(1), lag: Some(*lag), committed };
+            let look = GroupLook { state: Some("Stable".to_owned()), members: Some(1), lag: Some(*lag), uncounted: 0, committed };
             ((*name).to_owned(), look)
         };
         Look {

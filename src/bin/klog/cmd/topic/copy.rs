@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner,
-    Position, TopicInfo, Topics,
+    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position,
+    TopicInfo, Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;

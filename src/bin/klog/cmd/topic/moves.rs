@@ -16,7 +16,11 @@ impl Moves {
     /// Asks about these topics, where any of them can be moving.
     pub fn of<'a>(session: &Session, topics: impl IntoIterator<Item = &'a TopicInfo>) -> Moves {
         let short = |topic: &'a TopicInfo| {
-            topic.partitions.iter().filter(|partition| partition.in_sync.len() < partition.replicas.len()).map(|partition| tp(topic, partition))
+            topic
+                .partitions
+                .iter()
+                .filter(|partition| partition.in_sync.len() < partition.replicas.len())
+                .map(|partition| tp(topic, partition))
         };
         let short: Vec<TopicPartition> = topics.into_iter().flat_map(short).collect();
         if short.is_empty() {
@@ -29,7 +33,8 @@ impl Moves {
 
     /// How many replicas a topic has, or will have.
     pub fn replicas_count(&self, topic: &TopicInfo) -> usize {
-        let count = |partition: &PartitionInfo| self.0.get(&tp(topic, partition)).map_or(partition.replicas.len(), |moving| moving.target().len());
+        let count =
+            |partition: &PartitionInfo| self.0.get(&tp(topic, partition)).map_or(partition.replicas.len(), |moving| moving.target().len());
         topic.partitions.iter().map(count).max().unwrap_or(0)
     }
 
