@@ -537,3 +537,19 @@ fn workers_are_not_shown_as_consumers_without_partitions() {
     let refused = klog(&node, &["consume", "t", "-g", "workers", "-e"], b"");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("-g names another group"), "{refused:?}");
 }
+
+/// librdkafka commits nothing in a partition that has given it nothing.
+#[test]
+fn a_partition_without_a_position_is_not_passed_over_in_silence() {
+    let node = Node::start();
+    let told = |words: &[&str]| String::from_utf8(klog(&node, words, b"").stderr).unwrap();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    for group in ["g", "saved"] {
+        ok(&node, &["group", "reset", group, "-t", "t:0", "--to", "0", "-y"], b"");
+    }
+    ok(&node, &["produce", "t", "-p", "1"], b"1\n2\n3\n");
+    assert!(told(&["group", "describe", "g"]).contains("leaves out partitions in which it has committed nothing, with 3 records"));
+    ok(&node, &["group", "reset", "g", "--to", "latest", "-y"], b"");
+    check(&node, &["group", "export", "g"], "t,0,0\nt,1,3\n");
+    assert!(told(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no position to go by: t-1"));
+}

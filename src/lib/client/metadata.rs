@@ -158,6 +158,11 @@ impl Cluster {
 }
 
 impl TopicInfo {
+    /// One of its partitions, by name.
+    pub fn tp(&self, partition: &PartitionInfo) -> TopicPartition {
+        TopicPartition { topic: self.name.clone(), partition: partition.index }
+    }
+
     /// One of its partitions.
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionInfo> {
         self.partitions.binary_search_by_key(&index, |partition| partition.index).ok().and_then(|at| self.partitions.get(at))

@@ -8,7 +8,7 @@ pub const VERB: Verb = Verb {
     about: "Watch a cluster: what comes in, who is behind, who leads, which nodes run",
     more: "A live view where stdout is a terminal, else one snapshot. Records count what was appended; bytes are what the \
            partitions' leaders grew by on disk, which is not known while records are deleted. Lag is what groups have still to read, up to \
-           the first open transaction; (+N?) are the records of partitions that members have and have committed nothing in.\n\n\
+           the first open transaction; (+N?) are the records of partitions in which they have committed nothing.\n\n\
            Keys: up, down or a digit choose a node of a local cluster; then k kills it, p pauses and r resumes it, i isolates it \
            from the others, h heals all of the network, x stops it cleanly, s starts it. q and ^C leave.",
     examples: &[

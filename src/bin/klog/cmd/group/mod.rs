@@ -107,7 +107,7 @@ pub struct Lags {
 }
 
 impl Lags {
-    /// Asks for the ends of all partitions at once, and says why where some are not told.
+    /// Asks for the ends of all partitions of their topics at once, and says why where some are not told.
     pub fn read(session: &Session, tps: &BTreeSet<TopicPartition>, talk: Talk) -> Result<Lags, ClientError> {
         let topics: BTreeSet<&TopicName> = tps.iter().map(|tp| &tp.topic).collect();
         let names: Vec<TopicName> = topics.into_iter().cloned().collect();
@@ -130,8 +130,9 @@ impl Lags {
     /// The same in silence, for who has looked at the `cluster` already.
     pub async fn ask(admin: &Admin, cluster: &Cluster, tps: &BTreeSet<TopicPartition>) -> Result<Lags, ClientError> {
         // Asking for what does not exist would be tried again and again.
-        let led: Vec<TopicPartition> =
-            tps.iter().filter(|tp| cluster.partition(tp).is_some_and(|partition| partition.leader.is_some())).cloned().collect();
+        let topics = BTreeSet::from_iter(tps.iter().map(|tp| &tp.topic)).into_iter().filter_map(|name| cluster.topics.get(name));
+        let led = topics.flat_map(|topic| topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|led| topic.tp(led)));
+        let led: Vec<TopicPartition> = led.collect();
         let ends = Ends::ask(admin, &led, Isolation::ReadCommitted).await?;
         let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || refusal(cluster, tp).is_some();
         let untold = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
@@ -150,8 +151,11 @@ impl Lags {
 
     /// How many records a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is well.
     pub fn uncounted(&self, info: &GroupInfo, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> u64 {
-        let without = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned).filter(|tp| !committed.contains_key(tp)));
-        without.into_iter().filter_map(|tp| self.ends.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum()
+        let assigned = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned));
+        // Members that come back have all partitions of their topics.
+        let topics = BTreeSet::from_iter(committed.keys().map(|tp| &tp.topic).filter(|_| info.members.is_empty()));
+        let without = self.ends.partitions().filter(|tp| (assigned.contains(tp) || topics.contains(&tp.topic)) && !committed.contains_key(tp));
+        without.filter_map(|tp| self.ends.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum()
     }
 
     fn tell_uncounted(&self, group: &Described, talk: Talk) {

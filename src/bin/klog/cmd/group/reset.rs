@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::CommittedOffset;
+use klog::client::{CommittedOffset, try_together};
 use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
@@ -57,7 +57,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
         .into());
     }
-    let left_out: Vec<&TopicPartition> = scope.iter().flatten().filter(|tp| !plan.contains_key(tp)).collect();
+    // What was saved of a group lacks the partitions in which it had committed nothing then.
+    let topics: BTreeSet<&str> = plan.keys().map(|tp| tp.topic.as_str()).collect();
+    let beside = committed.keys().filter(|tp| scope.is_none() && topics.contains(tp.topic.as_str()));
+    let left_out: Vec<&TopicPartition> = scope.iter().flatten().chain(beside).filter(|tp| !plan.contains_key(tp)).collect();
     if !left_out.is_empty() {
         talk.warn(format!("left out, for there is no position to go by: {}", list_of(left_out)));
     }
@@ -84,7 +87,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.table(HEADERS, &rows)?;
     }
     let question = format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition"));
-    session.confirm_about(talk, &question, yes, &plan.keys().map(|tp| tp.topic.as_str()).collect())?;
+    session.confirm_about(talk, &question, yes, &topics)?;
     if !yes && super::positions(&session, group)? != committed {
         return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
     }
@@ -158,7 +161,8 @@ fn refuse_active(session: &Session, group: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The partitions that `-t` names; without it, those that the group committed. `None`: the file or the other group says which.
+/// The partitions that `-t` names; without it, those that the group committed, and for a place in the log all of their topics: readers
+/// commit nothing in a partition that has given them nothing. `None`: the file or the other group says which.
 fn scope(
     session: &Session,
     topics: &[&str],
@@ -168,7 +172,11 @@ fn scope(
     if topics.is_empty() {
         return Ok(match target {
             Target::File(_) | Target::Group(_) => None,
-            Target::Edge(_) | Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
+            Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
+            Target::Edge(_) => {
+                let topics = BTreeSet::from_iter(committed.keys().map(|tp| tp.topic.as_str()));
+                Some(session.wait(try_together(topics.into_iter().map(|topic| place::ask_partitions(session, topic, None))))?.concat())
+            }
         });
     }
     let mut tps = Vec::new();

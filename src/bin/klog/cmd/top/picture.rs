@@ -90,7 +90,7 @@ pub struct GroupLook {
     pub members: Option<usize>,
     /// How many records it has still to read.
     pub lag: Option<i64>,
-    /// How many more there are in partitions that its members have, and have committed nothing in.
+    /// How many more there are in partitions of its topics in which it has committed nothing.
     pub uncounted: u64,
     /// What it committed, by which it shows how fast it reads.
     pub committed: BTreeMap<TopicPartition, Offset>,
