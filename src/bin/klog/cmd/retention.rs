@@ -6,6 +6,7 @@ use std::time::Duration;
 use klog::client::{ConfigEntry, ConfigResource};
 use klog::types::{TopicName, WallMs};
 
+use super::settings::value_in;
 use crate::session::Session;
 use crate::text::time::{now_ms, show_time};
 
@@ -58,7 +59,7 @@ impl Retention {
 
 /// For how long from their own times on a topic keeps records; `None` where that has no end.
 fn kept_ms(entries: &[ConfigEntry]) -> Option<i64> {
-    let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
+    let value = |name| value_in(entries, name);
     let deletes = value("cleanup.policy")?.contains("delete") && value("message.timestamp.type") != Some("LogAppendTime");
     value("retention.ms")?.parse().ok().filter(|ms| deletes && 0 <= *ms)
 }

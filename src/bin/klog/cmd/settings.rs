@@ -58,7 +58,12 @@ pub fn is_limit(name: &str) -> bool {
 
 /// The `cleanup.policy` among a topic's settings.
 pub fn policy_of(entries: &[ConfigEntry]) -> &str {
-    entries.iter().find(|entry| entry.name == POLICY).and_then(|entry| entry.value.as_deref()).unwrap_or_default()
+    value_in(entries, POLICY).unwrap_or_default()
+}
+
+/// The value of one of them.
+pub fn value_in<'a>(entries: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
+    entries.iter().find(|entry| entry.name == name)?.value.as_deref()
 }
 
 /// Whether a setting has a topic of that `cleanup.policy` delete records that it would keep with the other value.
@@ -67,6 +72,14 @@ pub fn keeps_less(policy: &str, name: &str, value: &str, other: &str) -> bool {
         POLICY => items(value).any(|policy| !other.contains(policy)),
         _ => acts_under(policy, name) && is_lower_limit(value, other),
     }
+}
+
+/// The settings of a target by which it keeps less than its source, each with both values.
+pub fn lower_limits<'a>(targets: &'a [ConfigEntry], sources: &'a [ConfigEntry]) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
+    targets.iter().filter_map(|entry| {
+        let (target, source) = (entry.value.as_deref()?, value_in(sources, &entry.name)?);
+        keeps_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))
+    })
 }
 
 /// Retention counts under any policy: it is what a topic goes by once that is changed.

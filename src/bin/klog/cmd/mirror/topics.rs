@@ -12,7 +12,7 @@ use super::{Mirror, Missing, Settings, is_gone};
 use crate::advice::word;
 use crate::cmd::place::{self, Ends};
 use crate::cmd::relay::trail::Trail;
-use crate::cmd::settings::{POLICY, is_limit, keeps_less, policy_of};
+use crate::cmd::settings::{POLICY, is_limit, keeps_less, lower_limits};
 use crate::cmd::topic::copy::{like, own_of, own_settings};
 use crate::exit::Failure;
 
@@ -184,12 +184,8 @@ impl Mirror {
     /// of that name, or they are what its brokers give all topics: that is told once.
     async fn tell_what_it_drops(&self, topic: &TopicName, targets: &[ConfigEntry], is_mirrored: impl Fn(&str) -> bool) {
         let sources = settings_of(&self.from.client, topic).await;
-        for entry in targets.iter().filter(|entry| !is_mirrored(&entry.name)) {
-            let (name, source) = (&entry.name, sources.iter().find(|source| source.name == entry.name));
-            let Some((target, source)) = entry.value.as_ref().zip(source.and_then(|source| source.value.as_ref())) else { continue };
-            if !keeps_less(policy_of(&sources), name, target, source) {
-                continue;
-            }
+        for (entry, target, source) in lower_limits(targets, &sources).filter(|(entry, ..)| !is_mirrored(&entry.name)) {
+            let name = &entry.name;
             if entry.source == ConfigSource::Topic {
                 self.talk.warn(format!(
                     "topic '{topic}' has {name}={target} in the target, and keeps less there than with the source's {source}"

@@ -19,7 +19,7 @@ use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{
     PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
 };
-use crate::cmd::settings::tell_remarks_of;
+use crate::cmd::settings::{lower_limits, tell_remarks_of, value_in};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -123,6 +123,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if matches.get_flag("no-records") {
         return done(&from, &to, [0, 0], 0.0, None, talk);
     }
+    if !goes_on {
+        let given: Vec<&str> = texts(matches, "config").into_iter().filter_map(|given| Some(setting(given).ok()?.0)).collect();
+        tell_what_it_drops(&session, &source, (&to, target_partitions), &given, talk);
+    }
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
@@ -192,6 +196,22 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if txn.is_some() { failure.hint("the same command goes on from there") } else { failure }
     });
     done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
+}
+
+/// Says by which settings a target with so many partitions keeps less than the source, unless they were `given`. The age of records is
+/// looked at as they go over.
+fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&TopicName, usize), given: &[&str], talk: Talk) {
+    const BYTES: &str = "retention.bytes";
+    let from = &source.name;
+    let [sources, targets] = [from, to].map(|topic| session.topic_settings(topic.as_str()).unwrap_or_default());
+    // That limit is for each partition.
+    let room = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
+    let is_smaller = room(&targets, count).is_some_and(|target| room(&sources, source.partitions.len()).is_none_or(|source| target < source));
+    let lower = lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| ![BYTES, "retention.ms"].contains(name));
+    for name in lower.chain((is_smaller && !sources.is_empty()).then_some(BYTES)).filter(|name| !given.contains(name)) {
+        let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
+        talk.warn(format!("the target '{to}' has {name}={value} in {partitions}, and may delete records that {from} keeps"));
+    }
 }
 
 /// What a run leaves in its target that has failed after so many records were acknowledged.
