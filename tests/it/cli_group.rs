@@ -553,3 +553,15 @@ fn a_partition_without_a_position_is_not_passed_over_in_silence() {
     check(&node, &["group", "export", "g"], "t,0,0\nt,1,3\n");
     assert!(told(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no position to go by: t-1"));
 }
+
+#[test]
+fn positions_of_a_copy_expire_together_where_one_was_moved() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-p", "2"], b"");
+    ok(&node, &["topic", "copy", "t", "u", "--txn", "c"], b"");
+    until("they are committed", LONG, || (klog(&node, &["group", "export", "c"], b"").stdout == b"t,0,0\nt,1,0\n").then_some(()));
+    let commits_count = || ok(&node, &["consume", "__consumer_offsets", "-e", "--isolation", "uncommitted", "-f", "."], b"").len();
+    let before = commits_count();
+    ok(&node, &["group", "reset", "c", "-t", "t:0", "--to", "current", "-y"], b"");
+    assert_eq!(commits_count(), before + 2);
+}

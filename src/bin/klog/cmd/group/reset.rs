@@ -104,7 +104,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let note = committed.get(tp).filter(|was| !stays(was)).and_then(|was| note::moved(&was.metadata));
         CommittedOffset { metadata: note.unwrap_or(position.metadata), ..position }
     };
-    let offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
+    let mut offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
+    // Each position expires by its own age. A copy that finds some of its own would take the other partitions for new ones.
+    let of_a_copy = committed.iter().filter(|(tp, at)| !plan.contains_key(tp) && Keeper::of(&at.metadata) == Some(Keeper::Copy));
+    offsets.extend(of_a_copy.map(|(tp, at)| (tp.clone(), at.clone())));
     let kept_for = offsets.iter().all(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
     if committed.values().any(|at| Keeper::of(&at.metadata).is_some()) {
         talk.note(format!(
