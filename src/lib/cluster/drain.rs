@@ -409,7 +409,7 @@ fn has_replicas(error: &ClusterError) -> bool {
 
 fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartition> {
     let held = topic.partitions.iter().filter(move |partition| partition.replicas.contains(&id));
-    held.map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
+    held.map(|partition| topic.tp(partition))
 }
 
 /// Each replica of the node goes to one of the others, as a new one would. An internal topic may have fewer replicas afterwards; one that somebody
@@ -427,7 +427,7 @@ fn moves<'a>(
     let mut moves = Vec::new();
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&id)) {
-            let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
+            let tp = topic.tp(partition);
             let had = &partition.replicas;
             let replicas = match placement.replace(had, id) {
                 Some(replicas) => replicas,

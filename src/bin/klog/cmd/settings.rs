@@ -75,7 +75,10 @@ pub fn keeps_less(policy: &str, name: &str, value: &str, other: &str) -> bool {
 }
 
 /// The settings of a target by which it keeps less than its source, each with both values.
-pub fn lower_limits<'a>(targets: &'a [ConfigEntry], sources: &'a [ConfigEntry]) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
+pub fn lower_limits<'a>(
+    targets: &'a [ConfigEntry],
+    sources: &'a [ConfigEntry],
+) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
     targets.iter().filter_map(|entry| {
         let (target, source) = (entry.value.as_deref()?, value_in(sources, &entry.name)?);
         keeps_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))

@@ -222,7 +222,7 @@ fn would_lead(session: &Session, named: Option<&[TopicPartition]>, unclean: bool
     let cluster = session.wait(session.client.metadata(Topics::All))?;
     for topic in cluster.topics.values() {
         for partition in &topic.partitions {
-            let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
+            let tp = topic.tp(partition);
             let is_needed = if unclean { partition.leader.is_none() } else { partition.leader != partition.replicas.first().copied() };
             if !is_needed || named.is_some_and(|named| !named.contains(&tp)) {
                 continue;

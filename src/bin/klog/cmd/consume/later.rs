@@ -88,9 +88,7 @@ impl Later {
         let cluster = look.await.ok()?.ok()?;
         let read = read();
         self.gone.values_mut().for_each(|missed| *missed = missed.saturating_add(1));
-        let tps = self.wanted.of(&cluster).into_iter().flat_map(|topic| {
-            topic.partitions.iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
-        });
+        let tps = self.wanted.of(&cluster).into_iter().flat_map(|topic| topic.partitions.iter().map(|partition| topic.tp(partition)));
         let tps = tps.filter(|tp| self.only.as_ref().is_none_or(|only| only.contains(&tp.partition.get())));
         Some(tps.filter(|tp| self.gone.remove(tp).is_some() || !read.contains(tp)).collect())
     }

@@ -170,7 +170,7 @@ fn tell_leaderless(session: &Session, topics: &[TopicName], options: &Options, t
     let wanted = |index: i32| options.partitions.as_ref().is_none_or(|partitions| partitions.contains(&index));
     for topic in topics.iter().filter_map(|name| cluster.topics.get(name)) {
         for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none() && wanted(partition.index.get())) {
-            let tp = TopicPartition { topic: topic.name.clone(), partition: partition.index };
+            let tp = topic.tp(partition);
             talk.warn(format!("{tp} has no leader at the moment: it is read when it has one"));
             told.insert(tp);
         }

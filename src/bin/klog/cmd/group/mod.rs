@@ -154,7 +154,8 @@ impl Lags {
         let assigned = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned));
         // Members that come back have all partitions of their topics.
         let topics = BTreeSet::from_iter(committed.keys().map(|tp| &tp.topic).filter(|_| info.members.is_empty()));
-        let without = self.ends.partitions().filter(|tp| (assigned.contains(tp) || topics.contains(&tp.topic)) && !committed.contains_key(tp));
+        let without =
+            self.ends.partitions().filter(|tp| (assigned.contains(tp) || topics.contains(&tp.topic)) && !committed.contains_key(tp));
         without.filter_map(|tp| self.ends.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum()
     }
 

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, PartitionInfo, Position, TopicInfo, Topics, try_together};
+use klog::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, Position, TopicInfo, Topics, try_together};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
@@ -334,8 +334,7 @@ impl Mirror {
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let read = relay.partitions();
         let is_new = |topic: &TopicInfo| {
-            let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            !left.contains(&topic.name) && topic.partitions.iter().any(|partition| !read.contains(&tp(partition)))
+            !left.contains(&topic.name) && topic.partitions.iter().any(|partition| !read.contains(&topic.tp(partition)))
         };
         let topics: Vec<TopicInfo> = later(&source).into_iter().filter(is_new).collect();
         if topics.is_empty() {

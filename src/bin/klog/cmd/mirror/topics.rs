@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
     AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic,
-    PartitionInfo, TopicInfo, try_together,
+    TopicInfo, try_together,
 };
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{Offset, TopicName};
 
 use super::{Mirror, Missing, Settings, is_gone};
 use crate::advice::word;
@@ -43,8 +43,8 @@ impl Mirror {
         // What earlier runs noted was true of a topic that the target does not have any more. It goes first: a run that ends between
         // both would leave the next one with a topic that lacks those records for good.
         let topics = self.for_all(Side::Source, topics, async |topic, _| {
-            let tp = |partition: &PartitionInfo| TopicPartition { topic: topic.name.clone(), partition: partition.index };
-            let anew = topic.partitions.iter().filter(|_| is_new(topic)).map(|partition| (tp(partition), (Offset::ZERO, Trail::default())));
+            let anew =
+                topic.partitions.iter().filter(|_| is_new(topic)).map(|partition| (topic.tp(partition), (Offset::ZERO, Trail::default())));
             self.commit_together(&anew.collect()).await.map(drop)
         })?;
         let topics = self.for_all(Side::Target, topics, async |topic, new| self.make(topic, new, target.topics.get(&topic.name)).await)?;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, Isolation, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, NodeState, Status};
-use klog::types::{BrokerId, TopicName, TopicPartition};
+use klog::types::{BrokerId, TopicPartition};
 use regex::Regex;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
@@ -112,7 +112,7 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
     let topics: Vec<&TopicInfo> = cluster.topics.values().filter(|topic| wanted.has(topic)).collect();
     // Asking for what has no leader would be tried again and again.
     let led: Vec<TopicPartition> =
-        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| tp(&topic.name, p.index))).collect();
+        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| topic.tp(p))).collect();
     let admin = client.admin();
     let (ends, sizes) = tokio::join!(Ends::ask(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
     let mut problems = Vec::new();
@@ -127,17 +127,13 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
     });
     for topic in topics {
         let extent = |partition: &klog::client::PartitionInfo| {
-            let tp = tp(&topic.name, partition.index);
+            let tp = topic.tp(partition);
             Extent { offsets: ends.of(&tp), bytes: sizes.get(&tp).copied() }
         };
         let extents = topic.partitions.iter().map(extent).collect();
         look.topics.insert(topic.name.clone(), TopicLook { info: topic.clone(), extents });
     }
     (look, problems)
-}
-
-fn tp(topic: &TopicName, partition: klog::types::PartitionIndex) -> TopicPartition {
-    TopicPartition { topic: topic.clone(), partition }
 }
 
 /// Bytes that each partition's leader has.
@@ -152,7 +148,7 @@ async fn sizes(admin: &Admin, topics: &[&TopicInfo]) -> Result<BTreeMap<TopicPar
     let mut of_leaders = BTreeMap::new();
     for topic in topics {
         for partition in &topic.partitions {
-            let tp = tp(&topic.name, partition.index);
+            let tp = topic.tp(partition);
             let bytes = partition.leader.and_then(|leader| sizes.get(&(leader, &tp)).copied());
             if let Some(bytes) = bytes {
                 of_leaders.insert(tp, bytes);

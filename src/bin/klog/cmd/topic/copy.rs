@@ -206,8 +206,10 @@ fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&Topi
     let [sources, targets] = [from, to].map(|topic| session.topic_settings(topic.as_str()).unwrap_or_default());
     // That limit is for each partition.
     let room = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
-    let is_smaller = room(&targets, count).is_some_and(|target| room(&sources, source.partitions.len()).is_none_or(|source| target < source));
-    let lower = lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| ![BYTES, "retention.ms"].contains(name));
+    let is_smaller =
+        room(&targets, count).is_some_and(|target| room(&sources, source.partitions.len()).is_none_or(|source| target < source));
+    let lower =
+        lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| ![BYTES, "retention.ms"].contains(name));
     for name in lower.chain((is_smaller && !sources.is_empty()).then_some(BYTES)).filter(|name| !given.contains(name)) {
         let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
         talk.warn(format!("the target '{to}' has {name}={value} in {partitions}, and may delete records that {from} keeps"));

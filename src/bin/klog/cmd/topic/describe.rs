@@ -8,7 +8,7 @@ use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
 use super::moves::Moves;
-use super::{SHOWN_WITHIN, find, tp};
+use super::{SHOWN_WITHIN, find};
 use crate::cmd::settings::{config_json, source_of, value_of};
 use crate::exit;
 use crate::flags::{text, texts};
@@ -31,7 +31,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let moves = Moves::of(&session, topics.iter().filter(|_| health == Some("under-replicated")));
     let partitions: Vec<(&TopicInfo, &PartitionInfo)> =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition))).collect();
-    let tps: Vec<TopicPartition> = partitions.iter().map(|(topic, partition)| tp(topic, partition)).collect();
+    let tps: Vec<TopicPartition> = partitions.iter().map(|(topic, partition)| topic.tp(partition)).collect();
     let offsets = |spec, isolation| offsets(&session, &tps, spec, isolation);
     let (starts, ends, stable) = session.wait(async {
         tokio::try_join!(
@@ -45,7 +45,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "topics", HEADERS);
     let mut objects: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for (topic, partition) in &partitions {
-        let tp = tp(topic, partition);
+        let tp = topic.tp(partition);
         let sick = |health| is_sick(health, partition, moves.adding_count(&tp), configs.get(topic.name.as_str()));
         if !health.is_none_or(sick) {
             continue;

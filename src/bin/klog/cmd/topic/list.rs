@@ -77,7 +77,7 @@ fn counts(session: &Session, topics: &[TopicInfo], talk: Talk) -> BTreeMap<Topic
 }
 
 fn partitions_of(topic: &TopicInfo) -> impl Iterator<Item = TopicPartition> + '_ {
-    topic.partitions.iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition: partition.index })
+    topic.partitions.iter().map(|partition| topic.tp(partition))
 }
 
 /// Bytes of all replicas of each topic whose brokers all answered.

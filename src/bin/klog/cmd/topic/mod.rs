@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ClientError, Cluster, ErrorCode, PartitionInfo, TopicInfo, Topics, Unheard};
+use klog::client::{ClientError, Cluster, ErrorCode, TopicInfo, Topics, Unheard};
 use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -154,8 +154,4 @@ mod tests {
         assert!(Missing::of_brokers(unheard(), "groups", true).is_err());
         assert!(Missing::of_brokers(Unheard::new(), "groups", true).unwrap().is_empty());
     }
-}
-
-fn tp(topic: &TopicInfo, partition: &PartitionInfo) -> TopicPartition {
-    TopicPartition { topic: topic.name.clone(), partition: partition.index }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klog::client::{PartitionInfo, Reassignment, TopicInfo};
 use klog::types::TopicPartition;
 
-use super::{SHOWN_WITHIN, tp};
+use super::SHOWN_WITHIN;
 use crate::session::Session;
 
 /// The moves that are under way; none where they are not told soon, or not to us.
@@ -20,7 +20,7 @@ impl Moves {
                 .partitions
                 .iter()
                 .filter(|partition| partition.in_sync.len() < partition.replicas.len())
-                .map(|partition| tp(topic, partition))
+                .map(|partition| topic.tp(partition))
         };
         let short: Vec<TopicPartition> = topics.into_iter().flat_map(short).collect();
         if short.is_empty() {
@@ -34,7 +34,7 @@ impl Moves {
     /// How many replicas a topic has, or will have.
     pub fn replicas_count(&self, topic: &TopicInfo) -> usize {
         let count =
-            |partition: &PartitionInfo| self.0.get(&tp(topic, partition)).map_or(partition.replicas.len(), |moving| moving.target().len());
+            |partition: &PartitionInfo| self.0.get(&topic.tp(partition)).map_or(partition.replicas.len(), |moving| moving.target().len());
         topic.partitions.iter().map(count).max().unwrap_or(0)
     }
 

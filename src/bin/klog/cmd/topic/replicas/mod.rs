@@ -64,7 +64,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         report.fail(json!({ "topic": missing.name }), missing.failure);
     }
     let tps: Vec<TopicPartition> =
-        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| wanted(p)).map(|partition| tp(topic, partition))).collect();
+        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| wanted(p)).map(|partition| topic.tp(partition))).collect();
     match wish {
         Wish::Show => show(&session, &tps, &mut report)?,
         Wish::Cancel => cancel(&session, &tps, matches, talk, &mut report)?,
@@ -88,10 +88,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     report.finish()
-}
-
-fn tp(topic: &TopicInfo, partition: &PartitionInfo) -> TopicPartition {
-    TopicPartition { topic: topic.name.clone(), partition: partition.index }
 }
 
 fn wish(matches: &ArgMatches) -> anyhow::Result<Wish> {
@@ -130,7 +126,7 @@ fn moves_of(cluster: &Cluster, topic: &TopicInfo, wish: &Wish, wanted: &impl Fn(
                 return Err(Failure::usage(text).hint("one list a partition; -p chooses partitions"));
             }
             for (partition, to) in partitions.iter().zip(lists) {
-                moves.push(Move { tp: tp(topic, partition), from: partition.replicas.clone(), to: to.clone() });
+                moves.push(Move { tp: topic.tp(partition), from: partition.replicas.clone(), to: to.clone() });
             }
         }
         Wish::Spread { count, on } => {
@@ -170,7 +166,7 @@ fn spread(
             let text = format!("topic '{}' cannot have {count} replicas on {} brokers ({})", topic.name, allowed.len(), list_of(allowed));
             return Err(Failure::failed("too_few_brokers", text).hint("klog cluster info shows the brokers"));
         };
-        moves.push(Move { tp: tp(topic, partition), from: partition.replicas.clone(), to });
+        moves.push(Move { tp: topic.tp(partition), from: partition.replicas.clone(), to });
     }
     Ok(moves)
 }
