@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use klog::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
 use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
+use klog::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
 use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
 use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
@@ -139,4 +140,13 @@ fn a_rule_is_changed_only_where_that_is_said() {
     let filter_results = vec![k31::ResponseFilterResult { matching_acls, ..Default::default() }];
     watched.answers::<DeleteAclsRequest>(DeleteAclsResponse { filter_results, ..Default::default() });
     ends(&watched.node, &format!("acl remove {rule} -y"), 1, "UNKNOWN_SERVER_ERROR");
+}
+
+/// A script that drains a topic would take the silence for its end.
+#[test]
+fn a_group_that_cannot_be_joined_has_not_been_read() {
+    let watched = with_a_group();
+    let refused = JoinGroupResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..Default::default() };
+    watched.answers_some(move |_: JoinGroupRequest| Some(refused.clone()));
+    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=2000", 1, "--health under-min-isr");
 }

@@ -241,6 +241,8 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
 
 /// What to do about a broker's refusal, where that is known.
 fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
+    const COORDINATOR: &str = "a coordinator needs its partition of __consumer_offsets or __transaction_state: with a leader, enough replicas in \
+                               sync (klog topic describe --health under-min-isr) and room on the disk";
     // Only some codes have one, and Kafka adds codes: the others speak for themselves.
     const HINTS: &[(ErrorCode, &str)] = &[
         (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),
@@ -254,6 +256,9 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
             "the topic keeps records as Kafka did before 0.11, or its service takes only plain ones: -X enable.idempotence=false, and no -z",
         ),
         (ErrorCode::RequestTimedOut, "a change that was asked for may be made all the same: look before asking again"),
+        (ErrorCode::CoordinatorNotAvailable, COORDINATOR),
+        (ErrorCode::CoordinatorLoadInProgress, COORDINATOR),
+        (ErrorCode::NotCoordinator, COORDINATOR),
         (ErrorCode::TopicAlreadyExists, "klog topic create --if-not-exists makes that a success"),
         (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
         (ErrorCode::NonEmptyGroup, "its members have to stop first: where klog group describe shows them, klog group kick puts them out"),

@@ -376,26 +376,33 @@ pub enum GroupError {
     #[error("the group is being deleted")]
     Dead,
     /// The records could not be written.
-    #[error("the records were not committed: {0:?}")]
+    #[error("the records were not committed: {0}")]
     NotCommitted(AppendFailure),
 }
 
 /// Why an append did not happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFailure {
     /// This node does not lead the partition any more.
+    #[error("another node leads the partition now")]
     NotLeader,
     /// Too few replicas, or not in time.
+    #[error("too few replicas are in sync, or they are late")]
     NotReplicated,
     /// More than a batch may hold.
+    #[error("more than a batch may hold")]
     TooLarge,
     /// The disk refused.
+    #[error("the disk refused")]
     Storage,
     /// A newer life of the producer has written there.
+    #[error("a newer life of the producer has written there")]
     OldProducer,
     /// A newer coordinator of the transaction has.
+    #[error("a newer coordinator has written there")]
     OldCoordinator,
     /// The transaction is over, or never was.
+    #[error("the transaction is over")]
     NoTransaction,
 }
 

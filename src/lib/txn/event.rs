@@ -187,19 +187,23 @@ pub enum TxnError {
     #[error("a new producer id is needed")]
     ProducerIdNeeded,
     /// The record could not be written.
-    #[error("the record was not committed: {0:?}")]
+    #[error("the record was not committed: {0}")]
     NotCommitted(AppendFailure),
 }
 
 /// Why an append did not happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFailure {
     /// This node does not lead the partition any more.
+    #[error("another node leads the partition now")]
     NotLeader,
     /// Too few replicas, or not in time.
+    #[error("too few replicas are in sync, or they are late")]
     NotReplicated,
     /// More than a batch may hold.
+    #[error("more than a batch may hold")]
     TooLarge,
     /// The disk refused.
+    #[error("the disk refused")]
     Storage,
 }

@@ -289,7 +289,7 @@ impl Reading<'_> {
             }
             if !self.in_group || plan.is_known() || !self.ours.is_empty() {
                 outside_since = Instant::now();
-            } else if let Some(error) = self.kept_out(plan) {
+            } else if let Some(error) = self.kept_out(plan, options.timeout) {
                 return Err(anyhow::Error::from(error).context("joining the group"));
             } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for.
@@ -444,6 +444,9 @@ impl Reading<'_> {
 
     /// Whoever follows has what there was. Whoever wanted so many records, or all up to an end, must not take a part for that.
     fn timed_out(&self, options: &Options, plan: &Plan, last_fetched: Instant) -> anyhow::Result<Ended> {
+        if let Some((_, error)) = self.consumer.group_trouble().filter(|_| !plan.is_known() && self.ours.is_empty()) {
+            return Err(anyhow::Error::from(error).context("joining the group"));
+        }
         let printed = self.printer.printed;
         let message = match options.count {
             Some(count) => format!("only {printed} of {count} records came in time (--timeout)"),
