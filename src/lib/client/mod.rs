@@ -99,7 +99,7 @@ pub(crate) enum Target {
 pub(crate) enum Lane {
     /// Quick ones: metadata, admin, commits, heartbeats.
     General,
-    /// Produce.
+    /// Produce, and the producer id that it waits for.
     Produce,
     /// Fetch.
     Fetch,
@@ -171,7 +171,7 @@ impl Client {
     /// The same without another try.
     async fn reach_once(&self) -> Result<(), ClientError> {
         let targets = self.cluster().brokers.keys().map(|id| Target::Broker(*id)).collect();
-        let mut dials = Dials { client: self, left: targets, open: JoinSet::new() };
+        let mut dials = Dials { client: self, lane: Lane::General, left: targets, open: JoinSet::new() };
         let mut failed = None;
         while let Some((_, connected)) = dials.next().await {
             match connected {
@@ -311,9 +311,14 @@ impl Client {
 
     /// Sends to whichever broker answers: known ones first, then `bootstrap.servers`; those that did not answer the last time come last.
     pub(crate) async fn call_any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.call_any_on(Lane::General, request).await
+    }
+
+    /// The same for a request that may be held back.
+    pub(crate) async fn call_any_on<R: Request>(&self, lane: Lane, request: &R) -> Result<R::Response, ClientError> {
         let mut tried = Vec::new();
         let mut late = None;
-        let mut dials = Dials { client: self, left: self.anybody().into(), open: JoinSet::new() };
+        let mut dials = Dials { client: self, lane, left: self.anybody().into(), open: JoinSet::new() };
         while let Some((target, connected)) = dials.next().await {
             match self.awaited(target, async { connected?.call(request).await }).await {
                 Err(ClientError::Connect { address, source }) => tried.push(Tried { address, reason: source.to_string() }),
@@ -531,6 +536,7 @@ impl Drop for Unanswered<'_> {
 /// Connections to whoever takes one first: a server that lets us wait is not waited for alone (as RFC 8305 does with addresses).
 struct Dials<'c> {
     client: &'c Client,
+    lane: Lane,
     left: VecDeque<Target>,
     open: JoinSet<(Target, Result<Arc<Connection>, ClientError>)>,
 }
@@ -553,9 +559,9 @@ impl Dials<'_> {
 
     fn dial(&mut self) -> Option<()> {
         let target = self.left.pop_front()?;
-        let client = self.client.clone();
+        let (client, lane) = (self.client.clone(), self.lane);
         self.open.spawn(async move {
-            let connected = client.connection(target.clone(), Lane::General).await;
+            let connected = client.connection(target.clone(), lane).await;
             (target, connected)
         });
         Some(())

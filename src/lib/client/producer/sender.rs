@@ -22,6 +22,7 @@ use crate::types::{BrokerId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::codec::Records;
+use crate::wire::error::ErrorCode;
 
 pub(super) type Tell = Box<dyn FnMut(&Deliveries) + Send>;
 
@@ -232,7 +233,7 @@ impl Sender {
         self.tasks.spawn(async move {
             let request = InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..InitProducerIdRequest::default() };
             let identified = client.retry("InitProducerId", async || {
-                let response = client.call_any(&request).await?;
+                let response = client.call_any_on(crate::client::Lane::Produce, &request).await?;
                 ClientError::check(|| "InitProducerId".to_owned(), response.error_code, None)?;
                 Ok(Identity { id: response.producer_id, epoch: response.producer_epoch, transactional: false })
             });
@@ -293,6 +294,9 @@ impl Sender {
                     batches.push((tp, batch));
                 }
                 Next::At(at) => wake_at = wake_at.min(at),
+                Next::Later if matches!(self.identity, IdentityState::Asked) => {
+                    cut_off = cut_off.or_else(|| self.cut_off(&tp, Some(leader), now));
+                }
                 Next::Later => (),
                 Next::Nothing => drop(self.active.remove(&tp)),
             }
@@ -505,7 +509,7 @@ impl Sender {
         None
     }
 
-    /// Why a partition has no leader that can be reached, where its records have waited for long and none left.
+    /// Why a partition has no leader that can be reached, or we have no identity, where its records have waited for long and none left.
     fn cut_off(&self, tp: &TopicPartition, leader: Option<BrokerId>, now: Instant) -> Option<ClientError> {
         let lane = self.lanes.get(tp)?;
         let since = lane.last_sent.max(Some(lane.oldest()?))?;
@@ -514,7 +518,11 @@ impl Sender {
         }
         match leader {
             None => Some(ClientError::NoLeader { tp: tp.clone() }),
-            Some(leader) => self.links.get(&leader)?.failure.as_ref().map(ClientError::again),
+            Some(leader) => self.links.get(&leader)?.failure.as_ref().map(ClientError::again).or_else(|| {
+                let why = "none is given; brokers need a controller for that, and enable.idempotence=false does without".to_owned();
+                let is_missing = self.transactions.is_none() && matches!(self.identity, IdentityState::Asked);
+                is_missing.then(|| ClientError::broker("a producer id", ErrorCode::RequestTimedOut, Some(why)))
+            }),
         }
     }
 
