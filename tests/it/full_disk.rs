@@ -228,7 +228,7 @@ fn a_partition_that_cannot_be_opened_is_tried_again_without_any_change() {
         ..k19_create_topics::RequestTopic::default()
     };
     raw.call(5, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
-    assert!(produce(&mut raw, 10).0.is_error());
+    assert_eq!(produce(&mut raw, 10).0, ErrorCode::KafkaStorageError);
     std::fs::remove_file(&place).unwrap();
     until("the partition is there", LONG, || (produce(&mut raw, 10) == (ErrorCode::None, 0)).then_some(()));
 }

@@ -10,7 +10,7 @@ mod upkeep;
 pub use found::{Deletions, Lacking};
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::sync::Notify;
@@ -105,6 +105,8 @@ pub struct Partitions {
     notices: Arc<Notices>,
     faults: Arc<Faults>,
     headway: Arc<Headway>,
+    /// Whether the last change could not open all that it should have.
+    lacks_some: AtomicBool,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
 }
@@ -181,8 +183,14 @@ impl Partitions {
             removals: Mutex::default(),
             removable: Notify::new(),
             rolled: Arc::default(),
+            lacks_some: AtomicBool::new(false),
             changing: Mutex::default(),
         }
+    }
+
+    /// Whether a partition that this node is to have could not be opened, as on a full disk.
+    pub fn lacks_some(&self) -> bool {
+        self.lacks_some.load(Ordering::Relaxed)
     }
 
     /// The topics as they are now.
@@ -296,6 +304,7 @@ impl Partitions {
         self.end_earlier_lives(&changed, &old);
         let (opened, outcome) = self.open_missing(&changed, &old, &seen, wanted.clock, noted);
         seen.is_behind = outcome.is_err();
+        self.lacks_some.store(seen.is_behind, Ordering::Relaxed);
         let gone = self.change_table(&mut seen, wanted, &changed, &opened, &old);
         let (table, tick) = (self.table(), wanted.clock.tick());
         let mut has_emptied = false;

@@ -361,6 +361,11 @@ fn write(cx: &Context, terms: Terms, named_as: NamedAs<'_>, topic: Option<&Arc<T
     }
     let Some(partition) = topic.partition(index) else {
         let elsewhere = cx.node.elsewhere(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let leads = matches!(elsewhere, crate::replica::Refusal::NotLeader { leader, .. } if leader == Some(cx.node.id()));
+        if leads && cx.node.partitions.lacks_some() {
+            let error_message = Some("its leader cannot open it: the disk may be full; the node's log says more".to_owned());
+            return Err(ResponsePartitionResponse { error_message, ..refused(ErrorCode::KafkaStorageError) }.into());
+        }
         return Err(not_written(&elsewhere.into()).into());
     };
     if !terms.is_transactional && says_transactional(records) {
