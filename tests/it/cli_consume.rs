@@ -565,4 +565,5 @@ fn a_quota_that_outlasts_the_timeout_is_not_taken_for_the_end() {
     ok(&node, &["quota", "set", "--client-defaults", "consumer_byte_rate=100"], b"");
     let output = klog(&node, &read, b"");
     assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("t-0 has more records"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("a broker holds us to a quota"), "{output:?}");
 }

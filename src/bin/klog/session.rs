@@ -32,6 +32,9 @@ const WORKERS_COUNT: usize = 2;
 /// When a person begins to wonder why there is no answer.
 const SLOW_AFTER: Duration = Duration::from_secs(8);
 
+/// A pause that has so long to go looks like a command that hangs.
+const PAUSE_TOLD: Duration = Duration::from_secs(2);
+
 /// A client and what runs it.
 pub struct Session {
     runtime: Runtime,
@@ -71,12 +74,14 @@ impl Session {
     pub fn open_parallel(target: Target) -> anyhow::Result<Session> {
         crate::threads::check(WORKERS_COUNT)?;
         let runtime = runtime_of(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
+        let talk = target.talk;
         let session = Session::connect(runtime, target)?;
+        session.runtime.spawn(tell_quota(session.client.clone(), talk));
         session.wait(session.client.reach()).map_err(|error| told(error, &session.named))?;
         Ok(session)
     }
 
-    fn connect(runtime: Runtime, Target { client, named }: Target) -> anyhow::Result<Session> {
+    fn connect(runtime: Runtime, Target { client, named, .. }: Target) -> anyhow::Result<Session> {
         client.security.check_files()?;
         let client = runtime.block_on(Client::connect(client)).map_err(|error| told(error, &named))?;
         Ok(Session { runtime, named, told_when_slow: None, client })
@@ -147,6 +152,13 @@ impl Session {
     }
 }
 
+async fn tell_quota(client: Client, talk: Talk) {
+    while client.quota_pause() < PAUSE_TOLD {
+        tokio::time::sleep(PAUSE_TOLD).await;
+    }
+    talk.note(format!("a broker holds us to a quota: this pause lasts {} s more (klog quota list)", client.quota_pause().as_secs()));
+}
+
 fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
     builder.on_thread_start(crate::signals::deafen).enable_all().build().context("starting the runtime")
 }
@@ -177,6 +189,7 @@ pub struct Target {
     /// The client's settings.
     pub client: ClientConfig,
     named: Named,
+    talk: Talk,
 }
 
 /// Brokers and who named them.
@@ -364,7 +377,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     if client.security.tls && client.security.any_certificate && property(matches, VERIFIES).is_none() {
         talk.note(format!("whoever answers is taken for a broker: {VERIFIES}=false"));
     }
-    Ok(Target { client, named })
+    Ok(Target { client, named, talk })
 }
 
 /// `host:port` of `SASL_SSL://host:port`.

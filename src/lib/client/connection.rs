@@ -305,6 +305,11 @@ impl Connection {
         self.offer.features.get(name).copied().unwrap_or_default()
     }
 
+    /// For how much longer the broker reads nothing, because of a quota (KIP-219).
+    pub(super) fn pause(&self) -> Duration {
+        self.shared.heard.last().saturating_duration_since(Instant::now())
+    }
+
     /// Why it ended, if it did.
     pub fn ended(&self) -> Option<&str> {
         self.shared.ended.get().map(|end| end.reason.as_str())

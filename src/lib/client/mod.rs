@@ -361,6 +361,12 @@ impl Client {
         Err(failed)
     }
 
+    /// What is left of the longest pause that a broker has ordered because of a quota; zero where there is none.
+    pub fn quota_pause(&self) -> Duration {
+        let pause = |slot: &Arc<Slot>| Some(slot.state.try_lock().ok()?.connection.as_ref()?.pause());
+        lock(&self.shared.slots).values().filter_map(pause).max().unwrap_or_default()
+    }
+
     /// Whom [`Client::call_any`] asks, one after the other.
     fn anybody(&self) -> Vec<Target> {
         let cluster = self.cluster();
