@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use klog::wire::api::ApiKey;
 use klog::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
 use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
@@ -160,4 +161,11 @@ fn records_that_wait_for_a_producer_id_are_told_of() {
     watched.answers_some(move |_: InitProducerIdRequest| held.recv().ok().map(|()| InitProducerIdResponse::default()));
     let output = klog(&watched.node, &["produce", "t", "-X", "delivery.timeout.ms=6000"], b"x\n");
     assert!(String::from_utf8_lossy(&output.stderr).contains("brokers need a controller for that"), "{output:?}");
+}
+
+#[test]
+fn a_group_that_is_deleted_while_all_are_listed_is_no_failure() {
+    let watched = with_a_group();
+    watched.before(ApiKey::DescribeGroups, |_, klog| klog(&["group", "delete", "g", "-y"]));
+    check(&watched.node, &["group", "list", "--no-headers"], "");
 }

@@ -43,7 +43,7 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
     const HEADERS: &[&str] = &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
     let mut report = Report::new(talk, "groups", HEADERS);
     let (mut found, mut failed) = (Vec::new(), Vec::new());
-    for (name, group) in described(session, &groups)? {
+    for (name, group) in described(session, matches, &groups)? {
         match group {
             Ok(group) => found.push(group),
             Err(error) => failed.push((name, error)),

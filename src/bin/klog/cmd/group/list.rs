@@ -6,8 +6,7 @@ use clap::ArgMatches;
 use klog::types::TopicPartition;
 use serde_json::json;
 
-use super::{Described, Lags, described, find};
-use crate::flags::names;
+use super::{Described, Lags, are_typed, described, find};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
@@ -18,13 +17,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (groups, missing) = find(&session, matches)?;
     let names_only = matches.get_flag("names");
     // Groups that were typed may not be there, which the brokers have to be asked first.
-    if names_only && (names(matches, "group").is_empty() || matches.get_flag("regex")) {
+    if names_only && !are_typed(matches) {
         let mut report = Report::new(talk, "groups", &["group"]);
         groups.into_iter().for_each(|group| report.add(vec![group.clone()], json!({ "group": group })));
         missing.into_iter().for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
         return report.finish();
     }
-    let described = described(&session, &groups)?;
+    let described = described(&session, matches, &groups)?;
     let shown = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
     let tps: BTreeSet<TopicPartition> = shown.clone().flat_map(Described::partitions).collect();
     let lags = Lags::read(&session, &tps, talk)?;

@@ -22,10 +22,12 @@ use crate::session::Session;
 
 /// The state of a group that does not exist.
 pub const DEAD: &str = "Dead";
+/// The code of a failure for such a one.
+const UNKNOWN: &str = "unknown_group";
 
 /// A group that was named and is not there.
 pub fn unknown(group: &str) -> Failure {
-    Failure::failed("unknown_group", format!("there is no group '{group}'")).hint("klog group list shows what there is")
+    Failure::failed(UNKNOWN, format!("there is no group '{group}'")).hint("klog group list shows what there is")
 }
 
 /// A share group was named.
@@ -52,10 +54,15 @@ fn list_all(session: &Session) -> Result<(Vec<GroupListing>, Vec<Missing>), Clie
     Ok((groups, missing))
 }
 
+/// Whether groups are named one by one.
+fn are_typed(matches: &ArgMatches) -> bool {
+    !names(matches, "group").is_empty() && !matches.get_flag("regex")
+}
+
 /// Groups by name, or by patterns with `-r`; all of them where none is named.
 pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<String>, Vec<Missing>)> {
     let named = names(matches, "group");
-    if !named.is_empty() && !matches.get_flag("regex") {
+    if are_typed(matches) {
         return Ok((named.into_iter().map(str::to_owned).collect(), Vec::new()));
     }
     let patterns = patterns(&named)?;
@@ -65,7 +72,7 @@ pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<Stri
     let unused = patterns.iter().filter(|(_, pattern)| !found.iter().any(|group| pattern.is_match(group)));
     missing.extend(unused.map(|(text, _)| Missing {
         name: text.clone(),
-        failure: Failure::failed("unknown_group", format!("no group matches '{text}'")).hint("klog group list shows what there is"),
+        failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'")).hint("klog group list shows what there is"),
     }));
     Ok((found, missing))
 }
@@ -84,8 +91,8 @@ impl Described {
     }
 }
 
-/// Each of these groups, or why not.
-fn described(session: &Session, groups: &[String]) -> Result<Vec<(String, anyhow::Result<Described>)>, ClientError> {
+/// Each of these groups, or why not. One that was only listed may be gone by now, and is left out then.
+fn described(session: &Session, matches: &ArgMatches, groups: &[String]) -> Result<Vec<(String, anyhow::Result<Described>)>, ClientError> {
     let admin = session.client.admin();
     let with_positions = async |(name, info): (String, Result<GroupInfo, ClientError>)| {
         let described = async {
@@ -95,7 +102,10 @@ fn described(session: &Session, groups: &[String]) -> Result<Vec<(String, anyhow
         (name.clone(), described.await)
     };
     let infos = session.wait(admin.describe_groups(groups))?;
-    Ok(session.wait(together(infos.into_iter().map(with_positions))))
+    let mut each = session.wait(together(infos.into_iter().map(with_positions)));
+    let is_gone = |error: &anyhow::Error| [UNKNOWN, ErrorCode::GroupIdNotFound.name()].contains(&crate::exit::explain(error).code);
+    each.retain(|(_, described)| are_typed(matches) || !described.as_ref().is_err_and(is_gone));
+    Ok(each)
 }
 
 /// How far partitions are behind. One whose topic is gone, or whose leader does not answer, is not known; the others are.
