@@ -214,6 +214,7 @@ fn a_partition_whose_only_replica_is_out_is_not_well() {
     }
     let sick = place.words(&format!("topic describe t --health under-replicated --no-headers -b {first}")).good().stdout;
     assert!(sick.starts_with("t\t1\t"), "{sick}");
+    place.words(&format!("topic replicas t -p 1 --assign 2:1 -y --timeout 1s -b {first}")).bad(1, &["t-1 has no leader"]);
 }
 
 #[test]

@@ -15,7 +15,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let committed = super::positions(&session, group)?;
     if committed.is_empty() {
         let failure = Failure::failed("nothing_committed", format!("group '{group}' has committed nothing"));
-        return Err(failure.hint("klog group list shows what there is").into());
+        return Err(failure
+            .hint("klog group list shows what there is; positions in topics that this user may not describe are not told")
+            .into());
     }
     if talk.json {
         let offsets = committed.iter().map(|(tp, committed)| {

@@ -122,7 +122,7 @@ fn chosen(matches: &ArgMatches, source: &Cluster, flag: &str) -> anyhow::Result<
         return if topics.is_empty() { Err(missing("the source has no such topics".to_owned()).into()) } else { Ok(topics) };
     }
     if let Some(name) = named.iter().find(|name| !source.topics.contains_key(**name)) {
-        return Err(missing(format!("the source has no topic '{name}'")).into());
+        return Err(missing(format!("the source has no topic '{name}', or none that may be described")).into());
     }
     Ok(found(&|topic| named.contains(&topic.name.as_str())))
 }

@@ -242,7 +242,7 @@ fn do_moves(
     let astray = astray(session, started.iter().filter(|each| left_of(each).is_none()).collect())?;
     for each in &started {
         match left_of(each) {
-            Some(moving) => report.fail(object(each), not_done(moving, wait)),
+            Some(moving) => report.fail(object(each), not_done(session, moving, wait)),
             None if astray.contains(&each) => {
                 let text = format!(
                     "{} is not on {}: somebody took the move back, began another, or deleted the topic",
@@ -304,7 +304,11 @@ fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop:
     }
 }
 
-fn not_done(moving: &Reassignment, wait: Duration) -> Failure {
+fn not_done(session: &Session, moving: &Reassignment, wait: Duration) -> Failure {
+    if session.client.cluster().partition(&moving.tp).is_some_and(|partition| partition.leader.is_none() && !partition.has_hidden_leader) {
+        let text = format!("{} has no leader from which it could be copied", moving.tp);
+        return Failure::failed("not_done", text).hint(format!("a broker that has its records has to come back; {GOES_ON}"));
+    }
     let awaited: Vec<&BrokerId> = moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
     let text = match awaited.is_empty() {
         true => format!("{}: still moving after {} s", moving.tp, wait.as_secs()),
