@@ -564,4 +564,8 @@ fn positions_of_a_copy_expire_together_where_one_was_moved() {
     let before = commits_count();
     ok(&node, &["group", "reset", "c", "-t", "t:0", "--to", "current", "-y"], b"");
     assert_eq!(commits_count(), before + 2);
+    // It would not go by a position that it has not noted.
+    ok(&node, &["topic", "grow", "t", "3"], b"");
+    ok(&node, &["group", "reset", "c", "--to", "latest", "-y"], b"");
+    check(&node, &["group", "export", "c"], "t,0,0\nt,1,0\n");
 }

@@ -12,7 +12,7 @@ use clap::ArgMatches;
 use klog::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, Isolation, together};
 use klog::types::{Offset, TopicName, TopicPartition};
 
-use crate::cmd::place::Ends;
+use crate::cmd::place::{ASIDE_MAX, Ends};
 use crate::cmd::topic::Missing;
 use crate::exit::Failure;
 use crate::flags::{names, patterns};
@@ -112,12 +112,14 @@ fn described(session: &Session, matches: &ArgMatches, groups: &[String]) -> Resu
 #[derive(Debug, Default)]
 pub struct Lags {
     ends: Ends,
+    /// Those of the other partitions of their topics, as far as they were told soon.
+    beside: Ends,
     /// Partitions that there are and whose ends nobody told.
     untold: BTreeSet<TopicPartition>,
 }
 
 impl Lags {
-    /// Asks for the ends of all partitions of their topics at once, and says why where some are not told.
+    /// Asks for the ends of all partitions at once, and says why where some are not told.
     pub fn read(session: &Session, tps: &BTreeSet<TopicPartition>, talk: Talk) -> Result<Lags, ClientError> {
         let topics: BTreeSet<&TopicName> = tps.iter().map(|tp| &tp.topic).collect();
         let names: Vec<TopicName> = topics.into_iter().cloned().collect();
@@ -142,11 +144,14 @@ impl Lags {
         // Asking for what does not exist would be tried again and again.
         let topics = BTreeSet::from_iter(tps.iter().map(|tp| &tp.topic)).into_iter().filter_map(|name| cluster.topics.get(name));
         let led = topics.flat_map(|topic| topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|led| topic.tp(led)));
-        let led: Vec<TopicPartition> = led.collect();
-        let ends = Ends::ask(admin, &led, Isolation::ReadCommitted).await?;
+        let (led, others): (Vec<_>, Vec<_>) = led.partition(|tp| tps.contains(tp));
+        let soon = admin.clone().within(ASIDE_MAX);
+        let (ends, beside) =
+            tokio::join!(Ends::ask(admin, &led, Isolation::ReadCommitted), Ends::ask(&soon, &others, Isolation::ReadCommitted));
+        let (ends, beside) = (ends?, beside.unwrap_or_default());
         let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || refusal(cluster, tp).is_some();
         let untold = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
-        Ok(Lags { ends, untold })
+        Ok(Lags { ends, beside, untold })
     }
 
     /// Where the partition ends for a reader of committed transactions.
@@ -164,9 +169,10 @@ impl Lags {
         let assigned = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned));
         // Members that come back have all partitions of their topics.
         let topics = BTreeSet::from_iter(committed.keys().map(|tp| &tp.topic).filter(|_| info.members.is_empty()));
+        let is_without = |tp: &&TopicPartition| (assigned.contains(tp) || topics.contains(&tp.topic)) && !committed.contains_key(tp);
         let without =
-            self.ends.partitions().filter(|tp| (assigned.contains(tp) || topics.contains(&tp.topic)) && !committed.contains_key(tp));
-        without.filter_map(|tp| self.ends.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs()).sum()
+            [&self.ends, &self.beside].into_iter().flat_map(|ends| ends.partitions().filter(is_without).filter_map(|tp| ends.of(tp)));
+        without.map(|(start, end)| (end - start).get().unsigned_abs()).sum()
     }
 
     fn tell_uncounted(&self, group: &Described, talk: Talk) {

@@ -40,7 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let committed = super::positions(&session, group)?;
     refuse_active(&session, group)?;
     let scope = scope(&session, &texts(matches, "topic"), &committed, &target)?;
-    let plan = plan(&session, group, &target, scope.as_ref(), &committed, talk)?;
+    let plan = plan(&session, group, &target, (scope.as_ref(), !texts(matches, "topic").is_empty()), &committed, talk)?;
     if plan.is_empty() {
         let nothing = |why: String| Failure::failed("nothing_to_reset", why);
         let of_topics = if texts(matches, "topic").is_empty() { "" } else { " for these topics" };
@@ -108,7 +108,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Each position expires by its own age. A copy that finds some of its own would take the other partitions for new ones.
     let of_a_copy = committed.iter().filter(|(tp, at)| !plan.contains_key(tp) && Keeper::of(&at.metadata) == Some(Keeper::Copy));
     offsets.extend(of_a_copy.map(|(tp, at)| (tp.clone(), at.clone())));
-    let kept_for = offsets.iter().all(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
+    let kept_for = offsets.iter().any(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
     if committed.values().any(|at| Keeper::of(&at.metadata).is_some()) {
         talk.note(format!(
             "group '{group}' has the positions of a mirror or a copy: one that runs now is no member, and commits over them"
@@ -175,11 +175,12 @@ fn scope(
     if topics.is_empty() {
         return Ok(match target {
             Target::File(_) | Target::Group(_) => None,
-            Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
-            Target::Edge(_) => {
+            // A mirror or a copy takes a partition without a note for a new one.
+            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata).is_none()) => {
                 let topics = BTreeSet::from_iter(committed.keys().map(|tp| tp.topic.as_str()));
                 Some(session.wait(try_together(topics.into_iter().map(|topic| place::ask_partitions(session, topic, None))))?.concat())
             }
+            Target::Edge(_) | Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
         });
     }
     let mut tps = Vec::new();
@@ -197,7 +198,7 @@ fn plan(
     session: &Session,
     group: &str,
     target: &Target,
-    scope: Option<&Vec<TopicPartition>>,
+    (scope, is_typed): (Option<&Vec<TopicPartition>>, bool),
     committed: &BTreeMap<TopicPartition, CommittedOffset>,
     talk: Talk,
 ) -> anyhow::Result<Positions> {
@@ -219,7 +220,10 @@ fn plan(
         (Some(scope), Some(wanted)) => scope.iter().filter(|tp| wanted.contains_key(tp)).cloned().collect(),
         (None, wanted) => wanted.iter().flat_map(|wanted| wanted.keys().cloned()).collect(),
     };
-    let ends = Ends::read(session, &tps)?.whole()?;
+    let mut ends = Ends::read(session, &tps)?;
+    // One that nobody has named, and in which the group has never been, is left out.
+    ends.failed.retain(|(tp, _)| is_typed || wanted.is_some() || committed.contains_key(tp));
+    let ends = ends.whole()?;
     // A time that has lost its @, or an offset of another cluster.
     let named = |tp: &TopicPartition| match target {
         Target::Edge(Edge::At(offset)) => Offset::new(i64::try_from(*offset).ok()?),
