@@ -44,8 +44,10 @@ impl Retention {
             let admin = session.client.admin().within(ASK_MAX);
             kept_ms(&session.wait(admin.configs_of(ConfigResource::topic(topic.as_str()), false)).ok()?)
         };
-        let kept = self.0.entry(from.unwrap_or(to).1.clone()).or_insert_with(|| ask(to));
-        if kept.as_mut().is_some_and(is_expired) {
+        let key = from.unwrap_or(to).1;
+        let is_known = self.0.contains_key(key);
+        let kept = self.0.entry(key.clone()).or_insert_with(|| ask(to));
+        if is_known && kept.as_mut().is_some_and(is_expired) {
             // Who follows may have asked long ago.
             *kept = ask(to);
         }

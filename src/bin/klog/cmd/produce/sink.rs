@@ -195,6 +195,8 @@ impl<'a> Sink<'a> {
             && let Some(text) = self.retention.check(None, (self.session, writer.topic()), time)
         {
             self.talk.note(format!("topic {text}"));
+            // Each further topic would cost a question, to say the same.
+            self.old.end = self.old.start;
         }
         if let Some(pace) = &mut self.pace {
             pace.sent(Instant::now());
