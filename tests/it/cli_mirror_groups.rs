@@ -155,12 +155,12 @@ fn two_clusters_with_one_id_are_two() {
 
 #[test]
 fn defaults_by_which_the_target_keeps_less_are_told_once() {
-    let (from, to) = (Node::start_with(&["--set=log.retention.ms=-1"]), Node::start_with(&["--set=log.cleanup.policy=compact"]));
+    let (from, to) = (Node::start_with(&["--set=log.retention.ms=-1"]), Node::start_with(&["--set=log.cleanup.policy=compact,delete"]));
     ok(&from, &["topic", "create", "a", "b"], b"");
     // Where it makes the topics, and where they are there.
     for _ in 0..2 {
         let told = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
-        for setting in ["cleanup.policy=compact", "retention.ms=604800000"] {
+        for setting in ["cleanup.policy=compact,delete", "retention.ms=604800000"] {
             assert_eq!(told.matches(&format!("have {setting} by the target's default")).count(), 1, "{told}");
         }
     }

@@ -79,7 +79,8 @@ pub fn lower_limits<'a>(
     targets: &'a [ConfigEntry],
     sources: &'a [ConfigEntry],
 ) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
-    targets.iter().filter_map(|entry| {
+    let acts = |entry: &&ConfigEntry| !entry.name.starts_with("retention.") || policy_of(targets).contains("delete");
+    targets.iter().filter(acts).filter_map(|entry| {
         let (target, source) = (entry.value.as_deref()?, value_in(sources, &entry.name)?);
         keeps_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))
     })

@@ -19,7 +19,7 @@ use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{
     PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
 };
-use crate::cmd::settings::{lower_limits, tell_remarks_of, value_in};
+use crate::cmd::settings::{lower_limits, policy_of, tell_remarks_of, value_in};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -210,7 +210,10 @@ fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&Topi
         room(&targets, count).is_some_and(|target| room(&sources, source.partitions.len()).is_none_or(|source| target < source));
     let lower =
         lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| ![BYTES, "retention.ms"].contains(name));
-    for name in lower.chain((is_smaller && !sources.is_empty()).then_some(BYTES)).filter(|name| !given.contains(name)) {
+    for name in lower
+        .chain((is_smaller && !sources.is_empty() && policy_of(&targets).contains("delete")).then_some(BYTES))
+        .filter(|name| !given.contains(name))
+    {
         let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
         talk.warn(format!("the target '{to}' has {name}={value} in {partitions}, and may delete records that {from} keeps"));
     }
