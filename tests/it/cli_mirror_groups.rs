@@ -151,6 +151,22 @@ fn two_clusters_with_one_id_are_two() {
         ok(&from, &["mirror", from.address(), to.address()], b"");
         check(&to, &["consume", "t", "-e"], all);
     }
+    ok(&to, &["topic", "delete", "t", "-y"], b"");
+    ok(&to, &["produce", "t"], b"1\n");
+    let told = klog(&from, &["mirror", from.address(), to.address()], b"").stderr;
+    assert!(String::from_utf8_lossy(&told).contains("needs a --name of its own"));
+}
+
+#[test]
+fn a_group_that_is_put_before_records_from_elsewhere_is_told_of() {
+    let (from, to) = (Node::start(), Node::start());
+    let told = || String::from_utf8(klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr).unwrap();
+    ok(&to, &["produce", "t"], b"1\n");
+    ok(&from, &["topic", "create", "t"], b"");
+    ok(&from, &["group", "reset", "g", "-t", "t", "--to", "latest", "-y"], b"");
+    assert!(told().contains("group g gets all records that the target has in t-0"));
+    ok(&from, &["produce", "t"], b"2\n");
+    assert!(told().contains("the target has records already"));
 }
 
 #[test]

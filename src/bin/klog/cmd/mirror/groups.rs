@@ -12,6 +12,7 @@ use crate::advice::word;
 use crate::cmd::group::share_group;
 use crate::cmd::place::Ends;
 use crate::exit::Failure;
+use crate::report::list_of;
 
 type Positions = BTreeMap<TopicPartition, CommittedOffset>;
 
@@ -88,7 +89,7 @@ impl Mirror {
         let admin = self.to.client.admin();
         let tps: Vec<TopicPartition> = committed.keys().cloned().collect();
         let there = admin.group_offsets(group, Some(&tps)).await.with_context(|| format!("group {group} in the target"))?;
-        let mut offsets = Vec::new();
+        let (mut offsets, mut before_others) = (Vec::new(), Vec::new());
         for (tp, committed) in committed {
             let (Some((at, trail)), Some((start, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
             // What it has read there already would come to it again. A position that no record can have is not one of its own.
@@ -99,7 +100,12 @@ impl Mirror {
             match trail.translate(committed.offset.min(*at), trail.end_min().clamp(start, end)) {
                 Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
                 Some(offset) if is_there(offset) => {}
-                Some(offset) => offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) })),
+                Some(offset) => {
+                    if trail.source_end().is_none() && start < end {
+                        before_others.push(tp.clone());
+                    }
+                    offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) }));
+                }
                 // It may have been moved there by an earlier run, and have read on in the source or not.
                 None if let Some(there) = there => {
                     let message = self.too_old(group, &tp, committed.offset).message;
@@ -131,6 +137,11 @@ impl Mirror {
             return Ok(false);
         }
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("in the target")?;
+        if !before_others.is_empty() {
+            let tps = list_of(before_others);
+            self.talk
+                .warn(format!("group {group} gets all records that the target has in {tps}: none of them is known to be the source's"));
+        }
         Ok(true)
     }
 

@@ -294,7 +294,8 @@ impl Mirror {
         let mut added = BTreeSet::new();
         for tp in tps {
             let Some((start, end)) = source.of(tp) else { continue };
-            if start < end && !noted.contains_key(tp) && target.of(tp).is_some_and(|(start, end)| start < end) {
+            let is_first = noted.get(tp).is_none_or(|(_, trail)| trail.source_end().is_none());
+            if start < end && is_first && target.of(tp).is_some_and(|(start, end)| start < end) {
                 added.insert(tp.topic.as_str());
             }
             // Of a target that was just made the source's start is noted as 0, wherever it lies.
@@ -319,7 +320,15 @@ impl Mirror {
         // Somebody may have moved them back.
         noted.values_mut().for_each(|(at, trail)| trail.rewind(*at));
         let to = self.to.client.cluster();
-        noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic) && !to.is_remade(&tp.topic, trail.target));
+        noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic));
+        let mut others = noted.extract_if(.., |tp, (_, trail)| to.is_remade(&tp.topic, trail.target)).collect::<Vec<_>>().into_iter();
+        if let Some((tp, _)) = others.find(|(tp, _)| target.of(tp).is_some_and(|(start, end)| start < end)) {
+            self.talk.warn(format!(
+                "{} is not the topic that the last run of '{}' went to: it was made again, or this is another cluster with the same id, \
+                 which needs a --name of its own",
+                tp.topic, self.name
+            ));
+        }
         // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
         noted.retain(|tp, (_, trail)| target.of(tp).is_none_or(|(_, end)| trail.end_min() <= end));
         match target.failed.drain(..).find(|(tp, _)| noted.get(tp).is_some_and(|(_, trail)| trail.target.is_none())) {
