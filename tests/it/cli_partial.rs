@@ -151,6 +151,9 @@ fn a_group_that_cannot_be_joined_has_not_been_read() {
     let refused = JoinGroupResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..Default::default() };
     watched.answers_some(move |_: JoinGroupRequest| Some(refused.clone()));
     ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=2000", 1, "--health under-min-isr");
+    let watched = with_a_group();
+    let _held = watched.holds(ApiKey::JoinGroup);
+    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=2000", 1, "has not told us our share");
 }
 
 /// As at a node that has been started since its cluster has had a controller.

@@ -66,7 +66,8 @@ pub const VERB: Verb = Verb {
         one(
             "timeout",
             "DURATION",
-            "Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it gave us something",
+            "Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it \
+             gave us our share, and a failure where it gives none within default.api.timeout.ms",
         ),
     ],
     verbs: &[],

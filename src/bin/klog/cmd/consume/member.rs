@@ -27,11 +27,10 @@ impl Reading<'_> {
         Ok(self.consumer.subscribe_pattern(Regex::new(&each.join("|"))?).await?)
     }
 
-    /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end, or has a `timeout`.
-    pub(super) fn kept_out(&self, plan: &Plan, timeout: Option<Duration>) -> Option<ClientError> {
-        let patience = if plan.has_end() { Duration::ZERO } else { timeout? };
-        let (lasts, error) = self.consumer.group_trouble()?;
-        (self.consumer.client().config().api_timeout.max(patience) <= lasts).then_some(error)
+    /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end.
+    pub(super) fn kept_out(&self, plan: &Plan) -> Option<ClientError> {
+        let (lasts, error) = self.consumer.group_trouble().filter(|_| plan.has_end())?;
+        (self.consumer.client().config().api_timeout <= lasts).then_some(error)
     }
 
     /// The group's positions. They are waited for as long as any answer, and asked for again while there is `patience`.

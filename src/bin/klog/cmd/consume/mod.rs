@@ -47,8 +47,8 @@ const AT_ONCE: (&str, &str) = ("fetch.min.bytes", "1");
 const POLL: Duration = Duration::from_millis(200);
 /// When a person begins to wonder why nothing comes.
 const TOLD_AFTER: Duration = Duration::from_secs(5);
-/// How long a group may take to let a member in: until the session of one that died is over (45 s), and a little.
-const OUTSIDE_MAX: Duration = Duration::from_secs(60);
+/// Why a group may take long to let a member in.
+const WAITS_FOR_ANOTHER: &str = "it may wait for a member that is gone (klog group describe)";
 
 /// Reads until there is a reason to stop.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -87,6 +87,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
+        was_let_in: false,
         outside_told: false,
         first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
@@ -198,6 +199,8 @@ struct Reading<'a> {
     in_group: bool,
     /// What the group gave us. The consumer has what it takes away until the next poll, when others may have it.
     ours: BTreeSet<TopicPartition>,
+    /// Whether it has ever given us a share, though an empty one.
+    was_let_in: bool,
     /// Whether it was said why the group gives us nothing.
     outside_told: bool,
     /// Where each partition ended when its first records came.
@@ -289,15 +292,16 @@ impl Reading<'_> {
             }
             if !self.in_group || plan.is_known() || !self.ours.is_empty() {
                 outside_since = Instant::now();
-            } else if let Some(error) = self.kept_out(plan, options.timeout) {
+            } else if let Some(error) = self.kept_out(plan) {
                 return Err(anyhow::Error::from(error).context("joining the group"));
-            } else if !cut_off && outside_since.elapsed() < OUTSIDE_MAX {
-                // Nothing can come before the group has given us something, so that is not what --timeout is for.
+            } else if !cut_off && outside_since.elapsed() < self.consumer.client().config().api_timeout {
+                // Nothing can come before the group has given us something, so that is not what --timeout is for. By default this
+                // outlasts the session of a member that has died (45 s).
                 last_record = Instant::now();
                 if !self.outside_told && TOLD_AFTER <= outside_since.elapsed() {
                     self.outside_told = true;
                     let why = self.consumer.group_trouble().map(|(_, error)| error.to_string());
-                    let why = why.as_deref().unwrap_or("it may wait for a member that is gone (klog group describe)");
+                    let why = why.as_deref().unwrap_or(WAITS_FOR_ANOTHER);
                     self.talk.note(format!("the group has given us nothing yet: {why}"));
                 }
             }
@@ -354,6 +358,7 @@ impl Reading<'_> {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, options.count, plan),
             Event::Records(fetched) => return self.print(&fetched, options.count, plan),
             Event::Assigned(partitions) => {
+                self.was_let_in = true;
                 let patience = if plan.has_end() { Duration::ZERO } else { options.timeout.unwrap_or(Duration::MAX) };
                 self.stop.clone().unless_asked(self.assigned(&partitions, plan, patience)).await.unwrap_or(Ok(()))?;
             }
@@ -446,6 +451,9 @@ impl Reading<'_> {
     fn timed_out(&self, options: &Options, plan: &Plan, last_fetched: Instant) -> anyhow::Result<Ended> {
         if let Some((_, error)) = self.consumer.group_trouble().filter(|_| !plan.is_known() && self.ours.is_empty()) {
             return Err(anyhow::Error::from(error).context("joining the group"));
+        }
+        if self.in_group && !self.was_let_in {
+            return Err(Failure::failed("timeout", "the group has not told us our share in time (--timeout)").hint(WAITS_FOR_ANOTHER).into());
         }
         let printed = self.printer.printed;
         let message = match options.count {
