@@ -145,7 +145,10 @@ impl Session {
         self.runtime.block_on(async {
             tokio::select! {
                 () = &mut answer => return,
-                () = tokio::time::sleep(SLOW_AFTER) => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
+                () = tokio::time::sleep(SLOW_AFTER) => match self.client.quota_pause() {
+                    Duration::ZERO => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
+                    pause => tell_pause(pause, talk),
+                },
             }
             answer.await;
         });
@@ -156,7 +159,11 @@ async fn tell_quota(client: Client, talk: Talk) {
     while client.quota_pause() < PAUSE_TOLD {
         tokio::time::sleep(PAUSE_TOLD).await;
     }
-    talk.note(format!("a broker holds us to a quota: this pause lasts {} s more (klog quota list)", client.quota_pause().as_secs()));
+    tell_pause(client.quota_pause(), talk);
+}
+
+fn tell_pause(left: Duration, talk: Talk) {
+    talk.note(format!("a broker holds us to a quota: this pause lasts {:.0} s more (klog quota list)", left.as_secs_f64().ceil()));
 }
 
 fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {

@@ -61,7 +61,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topics: BTreeSet<&str> = plan.keys().map(|tp| tp.topic.as_str()).collect();
     let beside = committed.keys().filter(|tp| scope.is_none() && topics.contains(tp.topic.as_str()));
     let left_out: Vec<&TopicPartition> = scope.iter().flatten().chain(beside).filter(|tp| !plan.contains_key(tp)).collect();
-    if !left_out.is_empty() {
+    if !left_out.is_empty() && !matches!(target, Target::Edge(_)) {
         talk.warn(format!("left out, for there is no position to go by: {}", list_of(left_out)));
     }
     let dry = talk.dry;
@@ -175,8 +175,8 @@ fn scope(
     if topics.is_empty() {
         return Ok(match target {
             Target::File(_) | Target::Group(_) => None,
-            // A mirror or a copy takes a partition without a note for a new one.
-            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata).is_none()) => {
+            // A copy goes by no position that lacks its note.
+            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata) != Some(Keeper::Copy)) => {
                 let topics = BTreeSet::from_iter(committed.keys().map(|tp| tp.topic.as_str()));
                 Some(session.wait(try_together(topics.into_iter().map(|topic| place::ask_partitions(session, topic, None))))?.concat())
             }
@@ -222,7 +222,9 @@ fn plan(
     };
     let mut ends = Ends::read(session, &tps)?;
     // One that nobody has named, and in which the group has never been, is left out.
-    ends.failed.retain(|(tp, _)| is_typed || wanted.is_some() || committed.contains_key(tp));
+    for (_, error) in ends.failed.extract_if(.., |(tp, _)| !is_typed && wanted.is_none() && !committed.contains_key(tp)) {
+        talk.warn(format!("{error}: it is left out"));
+    }
     let ends = ends.whole()?;
     // A time that has lost its @, or an offset of another cluster.
     let named = |tp: &TopicPartition| match target {

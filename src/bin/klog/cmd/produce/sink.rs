@@ -194,7 +194,7 @@ impl<'a> Sink<'a> {
         if let Some(time) = timestamp.filter(|time| self.old.contains(time))
             && let Some(text) = self.retention.check(None, (self.session, writer.topic()), time)
         {
-            self.talk.note(format!("topic {text}"));
+            self.talk.note(format!("topic {text}{}", if self.options.topic.is_none() { "; other topics are not looked at" } else { "" }));
             // Each further topic would cost a question, to say the same.
             self.old.end = self.old.start;
         }
