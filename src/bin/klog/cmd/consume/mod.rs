@@ -453,7 +453,9 @@ impl Reading<'_> {
             return Err(anyhow::Error::from(error).context("joining the group"));
         }
         if self.in_group && !self.was_let_in {
-            return Err(Failure::failed("timeout", "the group has not told us our share in time (--timeout)").hint(WAITS_FOR_ANOTHER).into());
+            return Err(Failure::failed("timeout", "the group has not told us our share in time (--timeout)")
+                .hint(WAITS_FOR_ANOTHER)
+                .into());
         }
         let printed = self.printer.printed;
         let message = match options.count {

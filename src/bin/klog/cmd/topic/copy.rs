@@ -104,7 +104,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let mut new = session.wait(like(&session.client, &source))?;
             new.name = to.to_string();
             new.partitions = Some(count);
-            new.replicas = replicas.or_else(|| i16::try_from(Moves::of(&session, [&source]).replicas_count(&source)).ok());
+            let moves = || Moves::of(&session, [&source], session.client.config().api_timeout);
+            new.replicas = replicas.or_else(|| i16::try_from(moves().replicas_count(&source)).ok());
             let given = texts(matches, "config").into_iter().map(setting).collect::<Result<Vec<_>, _>>()?;
             new.configs.extend(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
             for (_, outcome) in session.wait(session.client.admin().create_topics(&[new], false))? {
@@ -122,10 +123,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     };
     if matches.get_flag("no-records") {
         return done(&from, &to, [0, 0], 0.0, None, talk);
-    }
-    if !goes_on {
-        let given: Vec<&str> = texts(matches, "config").into_iter().filter_map(|given| Some(setting(given).ok()?.0)).collect();
-        tell_what_it_drops(&session, &source, (&to, target_partitions), &given, talk);
     }
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
@@ -169,6 +166,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         // From here on a later run knows that the target is this copy's.
         relay.turn()?;
     }
+    if !goes_on {
+        let given: Vec<&str> = texts(matches, "config").into_iter().filter_map(|given| Some(setting(given).ok()?.0)).collect();
+        tell_what_it_drops(&session, &source, (&to, target_partitions), &given, talk);
+    }
     let began = Instant::now();
     let mut progress = talk.progress("copied", u64::try_from(total).ok(), Unit::Records);
     let pumped = relay.pump(&mut stop, None, |stored| progress.set(stored));
@@ -206,14 +207,10 @@ fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&Topi
     let [sources, targets] = [from, to].map(|topic| session.topic_settings(topic.as_str()).unwrap_or_default());
     // That limit is for each partition.
     let room = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
-    let is_smaller =
-        room(&targets, count).is_some_and(|target| room(&sources, source.partitions.len()).is_none_or(|source| target < source));
-    let lower =
-        lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| ![BYTES, "retention.ms"].contains(name));
-    for name in lower
-        .chain((is_smaller && !sources.is_empty() && policy_of(&targets).contains("delete")).then_some(BYTES))
-        .filter(|name| !given.contains(name))
-    {
+    let (theirs, its) = (room(&sources, source.partitions.len()).unwrap_or(u128::MAX), room(&targets, count).unwrap_or(u128::MAX));
+    let is_smaller = its < theirs && !sources.is_empty() && policy_of(&targets).contains("delete");
+    let lower = lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| !name.starts_with("retention."));
+    for name in lower.chain(is_smaller.then_some(BYTES)).filter(|name| !given.contains(name)) {
         let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
         talk.warn(format!("the target '{to}' has {name}={value} in {partitions}, and may delete records that {from} keeps"));
     }

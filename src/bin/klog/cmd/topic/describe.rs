@@ -28,7 +28,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let internal = health.is_some() || !texts(matches, "topic").is_empty();
     let (topics, missing) = find(&session, matches, internal)?;
     let (configs, untold) = configs(&session, &topics)?;
-    let moves = Moves::of(&session, topics.iter().filter(|_| health == Some("under-replicated")));
+    let moves = Moves::of(&session, topics.iter().filter(|_| health == Some("under-replicated")), SHOWN_WITHIN);
     let partitions: Vec<(&TopicInfo, &PartitionInfo)> =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition))).collect();
     let tps: Vec<TopicPartition> = partitions.iter().map(|(topic, partition)| topic.tp(partition)).collect();

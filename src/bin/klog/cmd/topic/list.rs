@@ -23,7 +23,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         missing.into_iter().for_each(|missing| report.fail(json!({ "name": missing.name }), missing.failure));
         return report.finish();
     }
-    let moves = Moves::of(&session, &topics);
+    let moves = Moves::of(&session, &topics, SHOWN_WITHIN);
     let counts = counts(&session, &topics, talk);
     let sizes = sizes(&session, &topics, talk);
     let mut report = Report::new(talk, "topics", &["topic", "partitions", "replicas", "records", "size"]);

@@ -1,20 +1,20 @@
 //! Partitions that are being moved, for who counts replicas: meanwhile brokers name the old and the new ones together.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use klog::client::{PartitionInfo, Reassignment, TopicInfo};
 use klog::types::TopicPartition;
 
-use super::SHOWN_WITHIN;
 use crate::session::Session;
 
-/// The moves that are under way; none where they are not told soon, or not to us.
+/// The moves that are under way; none where they are not told in time, or not to us.
 #[derive(Debug, Default)]
 pub struct Moves(BTreeMap<TopicPartition, Reassignment>);
 
 impl Moves {
-    /// Asks about these topics, where any of them can be moving.
-    pub fn of<'a>(session: &Session, topics: impl IntoIterator<Item = &'a TopicInfo>) -> Moves {
+    /// Asks about these topics, where any of them can be moving, and waits for so long.
+    pub fn of<'a>(session: &Session, topics: impl IntoIterator<Item = &'a TopicInfo>, limit: Duration) -> Moves {
         let short = |topic: &'a TopicInfo| {
             topic
                 .partitions
@@ -27,7 +27,7 @@ impl Moves {
             return Moves::default();
         }
         let admin = session.client.admin();
-        let moving = session.wait(async { tokio::time::timeout(SHOWN_WITHIN, admin.list_reassignments(Some(&short))).await });
+        let moving = session.wait(async { tokio::time::timeout(limit, admin.list_reassignments(Some(&short))).await });
         Moves(moving.into_iter().flatten().flatten().map(|moving| (moving.tp.clone(), moving)).collect())
     }
 
