@@ -6,14 +6,14 @@ use crate::cmd;
 pub const VERB: Verb = Verb {
     name: "consume",
     about: "Read records, and follow what comes",
-    more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: \
-           N:M, :end, @T1:T2, @TIME:+1h. The end of a range is not included. +N and -N count offsets, which markers of \
-           transactions, aborted and compacted records have too; --tail counts records. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a \
-           duration back such as -1h. A date or time without an offset is local (TZ). \
-           In a group, a position counts where the group has committed nothing yet. A position beyond the \
-           end is the end, but a range N:M is waited for. A time is the first offset with that timestamp or a later one, which may be the \
-           marker of a transaction; where timestamps do not rise, it and --tail are not exact: that reads no further back than a run of old records. \
-           Partitions that are added while it follows, and with -r topics that are made, are read from their start.\n\n\
+    more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: N:M, :end, \
+           @T1:T2, @TIME:+1h. The end of a range is not included. +N and -N count offsets, which markers of transactions, aborted and \
+           compacted records have too; --tail counts records. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration \
+           back such as -1h. A date or time without an offset is local (TZ). In a group, a position counts where the group has \
+           committed nothing yet. A position beyond the end is the end, but a range N:M is waited for. A time is the first offset with \
+           that timestamp or a later one, which may be the marker of a transaction; where timestamps do not rise, it and --tail are \
+           not exact: that reads no further back than a run of old records. Partitions that are added while it follows, and with -r \
+           topics that are made, are read from their start.\n\n\
            A group's commits follow what the reader has taken from stdout, once a second (-X auto.commit.interval.ms, \
            -X enable.auto.commit=false for none), and a member ends when all is taken. The first 1000 records go through a pipe one by \
            one, so that `| head -2` commits two; later ones in steps as large as the reader keeps up with. What a reader has in a buffer \

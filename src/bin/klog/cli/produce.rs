@@ -22,7 +22,8 @@ pub const VERB: Verb = Verb {
            this run made gets the partitions that records name, up to 1,000, unless --create=P says how many it has or a key has \
            chosen its partition before.\n\n\
            What the file of --failed had before may be this run's input: a run that does not reach the end of its input, has a failure \
-           while a pipe still brings more, or gets fewer records through a pipe than that has lines, keeps that as FILE.before, where that name can be made. A stdout that cannot be written ends -T and --report, not the storing; the exit code is 1 then.\n\n\
+           while a pipe still brings more, or gets fewer records through a pipe than that has lines, keeps that as FILE.before, where \
+           that name can be made. A stdout that cannot be written ends -T and --report, not the storing; the exit code is 1 then.\n\n\
            With --txn all of the input is one transaction. Readers of committed records, as klog consume is one, see it whole at its end, \
            or never: a record that cannot be stored, broken input or a signal aborts it. One transactional id has one writer; a new one \
            ends what the last one left open.",

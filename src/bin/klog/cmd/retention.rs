@@ -1,4 +1,4 @@
-//! Records keep their times, so a target may delete at once what its source would have kept. Owns the warning; must never hold a record back.
+//! Records keep their times, so a target may delete at once what its source would have kept. Owns the warning; must never keep a record out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,8 @@ const ASK_MAX: Duration = Duration::from_secs(3);
 /// A topic in its cluster.
 pub type Side<'a> = (&'a Session, &'a TopicName);
 
-/// For each source, or target of records that come from no topic: for how many milliseconds its target keeps them, while a warning may still be due.
+/// For each source: for how many milliseconds its target keeps records, while a warning may still be due. A target without a source stands
+/// for itself.
 #[derive(Default)]
 pub struct Retention(BTreeMap<TopicName, Option<i64>>);
 

@@ -148,10 +148,8 @@ impl Reading<'_> {
         let asked = async {
             let cluster = client.metadata(Topics::Named(&topics)).await.ok()?;
             // One that we may not see any more is missing there, too.
-            Some(
-                together(topics.iter().filter(|topic| !cluster.topics.contains_key(*topic)).map(|topic| client.topic_now(topic, false)))
-                    .await,
-            )
+            let missing = topics.iter().filter(|topic| !cluster.topics.contains_key(*topic));
+            Some(together(missing.map(|topic| client.topic_now(topic, false))).await)
         };
         for found in tokio::time::timeout(ASIDE_MAX, asked).await.ok().flatten().unwrap_or_default() {
             if let Err(ClientError::UnknownTopic { topic }) = found {

@@ -321,8 +321,8 @@ impl Mirror {
         noted.values_mut().for_each(|(at, trail)| trail.rewind(*at));
         let to = self.to.client.cluster();
         noted.retain(|tp, (_, trail)| !from.is_remade(&tp.topic, trail.topic));
-        let mut others = noted.extract_if(.., |tp, (_, trail)| to.is_remade(&tp.topic, trail.target)).collect::<Vec<_>>().into_iter();
-        if let Some((tp, _)) = others.find(|(tp, _)| target.of(tp).is_some_and(|(start, end)| start < end)) {
+        let of_others: Settled = noted.extract_if(.., |tp, (_, trail)| to.is_remade(&tp.topic, trail.target)).collect();
+        if let Some(tp) = of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end)) {
             self.talk.warn(format!(
                 "{} is not the topic that the last run of '{}' went to: it was made again, or this is another cluster with the same id, \
                  which needs a --name of its own",
