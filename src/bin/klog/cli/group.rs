@@ -47,7 +47,7 @@ const RESET: Verb = Verb {
     name: "reset",
     about: "Move what a group committed",
     more: "The plan is shown first. A group with members is refused: they would not notice. Without -t, a place in the log is for \
-           all partitions of the topics in which it has committed.\n\n\
+           all partitions of the topics in which it has committed, unless it is a mirror's or a copy's.\n\n\
            --to earliest, latest, current, N, +N and -N (from where it is now), @TIME, file:FILE (topic,partition,offset a line, \
            as klog group export or a spreadsheet writes them; of lines that begin with a group's name, those of GROUP) or group:OTHER (what another \
            group committed). A date or time without an offset is local (TZ). A time more than a day ahead is refused.",

@@ -175,8 +175,8 @@ fn scope(
     if topics.is_empty() {
         return Ok(match target {
             Target::File(_) | Target::Group(_) => None,
-            // A copy goes by no position that lacks its note.
-            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata) != Some(Keeper::Copy)) => {
+            // Not of a mirror, which would pass over records of a new partition, nor of a copy, which goes by its own notes alone.
+            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata).is_none()) => {
                 let topics = BTreeSet::from_iter(committed.keys().map(|tp| tp.topic.as_str()));
                 Some(session.wait(try_together(topics.into_iter().map(|topic| place::ask_partitions(session, topic, None))))?.concat())
             }
