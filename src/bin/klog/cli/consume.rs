@@ -67,7 +67,7 @@ pub const VERB: Verb = Verb {
             "timeout",
             "DURATION",
             "Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it \
-             gave us our share, and a failure where it gives none within default.api.timeout.ms",
+             told us our share, and a failure where it does not within default.api.timeout.ms",
         ),
     ],
     verbs: &[],

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics, together};
+use klog::client::{Client, ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -12,8 +12,8 @@ use super::ends::Plan;
 use super::options::Options;
 use super::{POLL, Reading, TOLD_AFTER};
 use crate::advice::word;
-use crate::cmd::place::ASIDE_MAX;
 use crate::exit::{self, Failure};
+use crate::output::Talk;
 
 /// How long a member that ends waits until its group takes commits again.
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
@@ -25,6 +25,11 @@ impl Reading<'_> {
         }
         let each: Vec<String> = options.topics.iter().map(|text| format!("(?:{text})")).collect();
         Ok(self.consumer.subscribe_pattern(Regex::new(&each.join("|"))?).await?)
+    }
+
+    /// Whether we wait to be told our share, at first or in a rebalance.
+    pub(super) fn is_outside(&self, plan: &Plan) -> bool {
+        self.in_group && !plan.is_known() && self.ours.is_empty()
     }
 
     /// Why the group cannot be joined, where that has been so for too long for somebody who reads up to an end.
@@ -141,24 +146,6 @@ impl Reading<'_> {
         }
     }
 
-    /// A group takes the partitions of a deleted topic away like any others. Who follows would go on waiting for its records.
-    pub(super) async fn tell_deleted(&mut self, taken: &BTreeSet<TopicPartition>) {
-        let client = self.consumer.client();
-        let topics = Vec::from_iter(BTreeSet::from_iter(taken.iter().map(|tp| tp.topic.clone())));
-        let asked = async {
-            let cluster = client.metadata(Topics::Named(&topics)).await.ok()?;
-            // One that we may not see any more is missing there, too.
-            let missing = topics.iter().filter(|topic| !cluster.topics.contains_key(*topic));
-            Some(together(missing.map(|topic| client.topic_now(topic, false))).await)
-        };
-        for found in tokio::time::timeout(ASIDE_MAX, asked).await.ok().flatten().unwrap_or_default() {
-            if let Err(ClientError::UnknownTopic { topic }) = found {
-                self.talk.warn(format!("{topic} was deleted: it is read again when it is made again"));
-                self.outside_told = true;
-            }
-        }
-    }
-
     /// What the group took away before its end is another member's to read, unless it went with its topic.
     pub(super) async fn check_unfinished(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
         let by_topic = plan.unfinished();
@@ -224,5 +211,17 @@ impl Reading<'_> {
         let why =
             "the group has put us out, as it does after session.timeout.ms of silence, or max.poll.interval.ms of waiting for the reader";
         self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
+    }
+}
+
+/// A group takes the partitions of a deleted topic away like any others. Who follows would go on waiting for its records.
+pub(super) async fn tell_deleted(client: Client, taken: BTreeSet<TopicPartition>, talk: Talk) {
+    let topics = Vec::from_iter(BTreeSet::from_iter(taken.into_iter().map(|tp| tp.topic)));
+    let Ok(cluster) = client.metadata(Topics::Named(&topics)).await else { return };
+    for topic in &topics {
+        // One that we may not see any more is missing there, too.
+        if !cluster.topics.contains_key(topic) && matches!(client.topic_now(topic, false).await, Err(ClientError::UnknownTopic { .. })) {
+            talk.warn(format!("{topic} was deleted: it is read again when it is made again"));
+        }
     }
 }

@@ -87,8 +87,6 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         consumer: session.enter(|| Consumer::new(&session.client)),
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
-        was_let_in: false,
-        outside_told: false,
         first_ends: BTreeMap::new(),
         unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
@@ -199,10 +197,6 @@ struct Reading<'a> {
     in_group: bool,
     /// What the group gave us. The consumer has what it takes away until the next poll, when others may have it.
     ours: BTreeSet<TopicPartition>,
-    /// Whether it has ever given us a share, though an empty one.
-    was_let_in: bool,
-    /// Whether it was said why the group gives us nothing.
-    outside_told: bool,
     /// Where each partition ended when its first records came.
     first_ends: BTreeMap<TopicPartition, Offset>,
     /// The group, while somebody who gave a position has not heard whether it counts.
@@ -232,7 +226,7 @@ impl Reading<'_> {
             progress.clear();
         }
         let (mut last_record, mut last_fetched) = (Instant::now(), Instant::now());
-        let mut outside_since = last_record;
+        let (mut outside_since, mut outside_told) = (last_record, false);
         let (mut cut_off, mut reasons_told) = (false, BTreeSet::new());
         // Records are written out when nothing more is at hand: never held back, never written one by one when many come.
         let mut idle = false;
@@ -290,7 +284,7 @@ impl Reading<'_> {
                 // The next write would say so, and may never come.
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
             }
-            if !self.in_group || plan.is_known() || !self.ours.is_empty() {
+            if !self.is_outside(plan) {
                 outside_since = Instant::now();
             } else if let Some(error) = self.kept_out(plan) {
                 return Err(anyhow::Error::from(error).context("joining the group"));
@@ -298,8 +292,8 @@ impl Reading<'_> {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for. By default this
                 // outlasts the session of a member that has died (45 s).
                 last_record = Instant::now();
-                if !self.outside_told && TOLD_AFTER <= outside_since.elapsed() {
-                    self.outside_told = true;
+                if !outside_told && TOLD_AFTER <= outside_since.elapsed() {
+                    outside_told = true;
                     let why = self.consumer.group_trouble().map(|(_, error)| error.to_string());
                     let why = why.as_deref().unwrap_or(WAITS_FOR_ANOTHER);
                     self.talk.note(format!("the group has given us nothing yet: {why}"));
@@ -358,7 +352,6 @@ impl Reading<'_> {
             Event::Records(fetched) if self.merge.is_some() => return self.hold(&fetched, options.count, plan),
             Event::Records(fetched) => return self.print(&fetched, options.count, plan),
             Event::Assigned(partitions) => {
-                self.was_let_in = true;
                 let patience = if plan.has_end() { Duration::ZERO } else { options.timeout.unwrap_or(Duration::MAX) };
                 self.stop.clone().unless_asked(self.assigned(&partitions, plan, patience)).await.unwrap_or(Ok(()))?;
             }
@@ -377,7 +370,7 @@ impl Reading<'_> {
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
                 if !plan.has_end() {
-                    self.tell_deleted(&partitions).await;
+                    tokio::spawn(member::tell_deleted(self.consumer.client().clone(), partitions, self.talk));
                 }
             }
             Event::Lost(partitions) => {
@@ -449,13 +442,10 @@ impl Reading<'_> {
 
     /// Whoever follows has what there was. Whoever wanted so many records, or all up to an end, must not take a part for that.
     fn timed_out(&self, options: &Options, plan: &Plan, last_fetched: Instant) -> anyhow::Result<Ended> {
-        if let Some((_, error)) = self.consumer.group_trouble().filter(|_| !plan.is_known() && self.ours.is_empty()) {
-            return Err(anyhow::Error::from(error).context("joining the group"));
-        }
-        if self.in_group && !self.was_let_in {
-            return Err(Failure::failed("timeout", "the group has not told us our share in time (--timeout)")
-                .hint(WAITS_FOR_ANOTHER)
-                .into());
+        if self.is_outside(plan) {
+            let untold = Failure::failed("timeout", "the group has not told us our share in time (--timeout)").hint(WAITS_FOR_ANOTHER);
+            let trouble = self.consumer.group_trouble().map(|(_, error)| anyhow::Error::from(error).context("joining the group"));
+            return Err(trouble.unwrap_or_else(|| untold.into()));
         }
         let printed = self.printer.printed;
         let message = match options.count {
