@@ -75,7 +75,8 @@ fn cluster(node: &Node, page: &mut Page) {
         if partition.leader == Some(me) && !node.quorum.is_cut_off() {
             led += 1;
             // As in Kafka, a replica that a move brings is not missed.
-            under_replicated += u32::from(partition.isr.len() + partition.adding.len() < partition.replicas.len());
+            under_replicated +=
+                u32::from(partition.replicas.iter().any(|id| !partition.isr.contains(id) && !partition.adding.contains(id)));
         }
     }
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();

@@ -46,7 +46,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut objects: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for (topic, partition) in &partitions {
         let tp = topic.tp(partition);
-        let sick = |health| is_sick(health, partition, moves.adding_count(&tp), configs.get(topic.name.as_str()));
+        let sick = |health| is_sick(health, partition, moves.coming_count(topic, partition), configs.get(topic.name.as_str()));
         if !health.is_none_or(sick) {
             continue;
         }
@@ -122,11 +122,11 @@ fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<(ByTopic<V
     Ok((told, untold))
 }
 
-fn is_sick(health: &str, partition: &PartitionInfo, adding_count: usize, configs: Option<&Vec<ConfigEntry>>) -> bool {
+fn is_sick(health: &str, partition: &PartitionInfo, coming_count: usize, configs: Option<&Vec<ConfigEntry>>) -> bool {
     let in_sync = partition.synced().count();
     match health {
         "offline" => partition.leader.is_none(),
-        "under-replicated" => in_sync + adding_count < partition.replicas.len(),
+        "under-replicated" => in_sync + coming_count < partition.replicas.len(),
         // The flag knows three words; this is the third one.
         _ => {
             let entries = configs.into_iter().flatten();

@@ -39,7 +39,8 @@ impl Moves {
     }
 
     /// How many replicas of a partition are on their way: as in Kafka, they are not missed.
-    pub fn adding_count(&self, tp: &TopicPartition) -> usize {
-        self.0.get(tp).map_or(0, |moving| moving.adding.len())
+    pub fn coming_count(&self, topic: &TopicInfo, partition: &PartitionInfo) -> usize {
+        let adding = self.0.get(&topic.tp(partition)).into_iter().flat_map(|moving| &moving.adding);
+        adding.filter(|id| partition.synced().all(|synced| synced != **id)).count()
     }
 }
