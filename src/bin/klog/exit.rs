@@ -241,8 +241,8 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
 
 /// What to do about a broker's refusal, where that is known.
 fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
-    const COORDINATOR: &str = "a coordinator needs its partition of __consumer_offsets or __transaction_state: with a leader, enough replicas in \
-                               sync (klog topic describe --health under-min-isr) and room on the disk";
+    const COORDINATOR: &str = "a coordinator needs its partition of __consumer_offsets or __transaction_state: with a leader, enough \
+                               replicas in sync (klog topic describe --health under-min-isr) and room on the disk";
     // Only some codes have one, and Kafka adds codes: the others speak for themselves.
     const HINTS: &[(ErrorCode, &str)] = &[
         (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),

@@ -51,6 +51,11 @@ pub struct PartitionInfo {
 }
 
 impl PartitionInfo {
+    /// Whether nobody leads it, for any client.
+    pub fn is_leaderless(&self) -> bool {
+        self.leader.is_none() && !self.has_hidden_leader
+    }
+
     /// Who is in sync and there: the last replica in sync stays in [`PartitionInfo::in_sync`] when it is offline.
     pub fn synced(&self) -> impl Iterator<Item = BrokerId> {
         self.in_sync.iter().copied().filter(|id| !self.offline.contains(id))

@@ -256,7 +256,7 @@ impl Client {
             let answer = self.ask_metadata(Topics::Named(names), false).await?;
             let led = |topic: &&TopicInfo| {
                 let mut new = topic.partitions.iter().skip(partitions_min.saturating_sub(1));
-                partitions_min <= topic.partitions.len() && new.all(|partition| partition.leader.is_some() || partition.has_hidden_leader)
+                partitions_min <= topic.partitions.len() && new.all(|partition| !partition.is_leaderless())
             };
             let made = answer.topics.get(name).filter(led).cloned();
             // Who may make a topic need not be allowed to see it, and time does not mend that.

@@ -1,4 +1,5 @@
-//! Records keep their times, so a target may delete at once what its source would have kept. Owns the warning; must never keep a record out.
+//! Records keep their times, so a target may delete at once what its source would have kept. Owns the warning; must never keep a record
+//! out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

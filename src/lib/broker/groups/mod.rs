@@ -83,7 +83,8 @@ impl Node {
         Ok(found)
     }
 
-    /// The same without waiting: nothing of a partition that is not read by now. One that lacks replicas may not be for as long as that lasts.
+    /// The same without waiting: nothing of a partition that is not read by now. One that lacks replicas may not be for as long as that
+    /// lasts.
     pub fn read_loaded_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Vec<Option<R>> {
         self.groups.coordinators.here(self).iter().map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups))).collect()
     }

@@ -108,7 +108,8 @@ impl Setback {
         lock(&self.failure).as_ref().map(ClientError::again)
     }
 
-    /// Why the leader of some partition is missing, or the producer id, for which records have waited for 5 s. Others may be stored meanwhile.
+    /// Why the leader of some partition is missing, or the producer id, for which records have waited for 5 s. Others may be stored
+    /// meanwhile.
     pub fn cut_off(&self) -> Option<ClientError> {
         lock(&self.cut_off).as_ref().map(ClientError::again)
     }

@@ -164,7 +164,8 @@ impl Lags {
         self.ends.of(tp).map(|(start, end)| lag_of(start, end, committed))
     }
 
-    /// How many records a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is well.
+    /// How many records a sum leaves out. A member that has no commit in a partition may be stuck at its start, or began at its end and is
+    /// well.
     pub fn uncounted(&self, info: &GroupInfo, committed: &BTreeMap<TopicPartition, CommittedOffset>) -> u64 {
         let assigned = BTreeSet::from_iter(info.members.iter().flat_map(|member| &member.assigned));
         // Members that come back have all partitions of their topics.

@@ -180,8 +180,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Of the settings of the target that the source has no say in. Somebody may have meant them, an earlier run made them for an earlier topic
-    /// of that name, or they are what its brokers give all topics: that is told once.
+    /// Of the settings of the target that the source has no say in. Somebody may have meant them, an earlier run made them for an earlier
+    /// topic of that name, or they are what its brokers give all topics: that is told once.
     async fn tell_what_it_drops(&self, topic: &TopicName, targets: &[ConfigEntry], is_mirrored: impl Fn(&str) -> bool) {
         let sources = settings_of(&self.from.client, topic).await;
         for (entry, target, source) in lower_limits(targets, &sources).filter(|(entry, ..)| !is_mirrored(&entry.name)) {

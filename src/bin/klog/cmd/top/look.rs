@@ -103,7 +103,7 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
         look.partitions.all_count += 1;
         look.partitions.short_count += usize::from(partition.in_sync.len() < partition.replicas.len());
-        look.partitions.offline_count += usize::from(partition.leader.is_none() && !partition.has_hidden_leader);
+        look.partitions.offline_count += usize::from(partition.is_leaderless());
         let mut held = |id: BrokerId, count: fn(&mut Held)| count(look.held.entry(id).or_default());
         partition.leader.iter().for_each(|id| held(*id, |held| held.led += 1));
         partition.in_sync.iter().for_each(|id| held(*id, |held| held.synced += 1));

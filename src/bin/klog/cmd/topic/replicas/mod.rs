@@ -305,7 +305,7 @@ fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop:
 }
 
 fn not_done(session: &Session, moving: &Reassignment, wait: Duration) -> Failure {
-    if session.client.cluster().partition(&moving.tp).is_some_and(|partition| partition.leader.is_none() && !partition.has_hidden_leader) {
+    if session.client.cluster().partition(&moving.tp).is_some_and(PartitionInfo::is_leaderless) {
         let text = format!("{} has no leader from which it could be copied", moving.tp);
         return Failure::failed("not_done", text).hint(format!("a broker that has its records has to come back; {GOES_ON}"));
     }
