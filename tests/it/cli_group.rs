@@ -548,7 +548,8 @@ fn a_partition_without_a_position_is_not_passed_over_in_silence() {
         ok(&node, &["group", "reset", group, "-t", "t:0", "--to", "0", "-y"], b"");
     }
     ok(&node, &["produce", "t", "-p", "1"], b"1\n2\n3\n");
-    assert!(told(&["group", "describe", "g"]).contains("leaves out partitions in which it has committed nothing, with 3 records"));
+    let words = "leaves out partitions in which it has committed nothing, with 3 records";
+    until(words, LONG, || told(&["group", "describe", "g"]).contains(words).then_some(()));
     ok(&node, &["group", "reset", "g", "--to", "latest", "-y"], b"");
     check(&node, &["group", "export", "g"], "t,0,0\nt,1,3\n");
     assert!(told(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no position to go by: t-1"));

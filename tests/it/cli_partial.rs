@@ -162,7 +162,8 @@ fn records_that_wait_for_a_producer_id_are_told_of() {
     let watched = with_a_group();
     let (_holds, held) = std::sync::mpsc::channel::<()>();
     watched.answers_some(move |_: InitProducerIdRequest| held.recv().ok().map(|()| InitProducerIdResponse::default()));
-    let output = klog(&watched.node, &["produce", "t", "-X", "delivery.timeout.ms=6000"], b"x\n");
+    let only_way = format!("bootstrap.servers={}", watched.address);
+    let output = klog(&watched.node, &["produce", "t", "-X", "delivery.timeout.ms=6000", "-X", &only_way], b"x\n");
     assert!(String::from_utf8_lossy(&output.stderr).contains("brokers need a controller for that"), "{output:?}");
 }
 

@@ -206,7 +206,7 @@ fn a_partition_whose_only_replica_is_out_is_not_well() {
     let brokers = place.cluster("status --json").good().stdout;
     let first = serde_json::from_str::<Value>(&brokers).unwrap()["nodes"][0]["address"].as_str().unwrap().to_owned();
     let counts = |words: &str| {
-        let shown: Value = serde_json::from_str(&place.words(words).stdout).unwrap();
+        let shown: Value = serde_json::from_str(&place.words(words).stdout).ok()?;
         (shown["under_replicated"] == 1 && shown["offline"] == 1).then_some(())
     };
     for words in ["cluster status --json".to_owned(), format!("top --json --interval 50ms -b {first}")] {

@@ -52,6 +52,7 @@ fn a_node_tells_prometheus_how_it_is() {
     };
     let mut member = Raw::connect(node.address()).unwrap();
     assert_eq!(member.call(1, &joining).error_code, 0);
+    until("all are read", LONG, || get(&address, "/metrics").1.contains("klog_consumergroup_unloaded_partitions 0\n").then_some(()));
     let (status, page) = get(&address, "/metrics");
     assert_eq!(status, 200);
     let value = |name: &str| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok());
@@ -63,7 +64,6 @@ fn a_node_tells_prometheus_how_it_is() {
         ("kafka_controller_kafkacontroller_offlinepartitionscount", 0.0),
         ("kafka_server_replicamanager_underreplicatedpartitions", 0.0),
         ("kafka_server_replicamanager_underminisrpartitioncount", 0.0),
-        ("klog_consumergroup_unloaded_partitions", 0.0),
         ("kafka_server_replicamanager_leadercount", 52.0),
         ("kafka_topic_partition_current_offset{topic=\"orders\",partition=\"1\"}", 10.0),
         ("kafka_topic_partition_in_sync_replica{topic=\"orders\",partition=\"0\"}", 1.0),
@@ -194,11 +194,9 @@ async fn neither_a_coordinator_that_cannot_load_nor_a_move_falsifies_other_figur
     nodes.ask(2, 0, &moving).await;
     shows("kafka_topic_partition_replicas{topic=\"t\",partition=\"0\"} 2\n");
     shows("underreplicatedpartitions 1\n");
-    let printed = |words: &str| {
-        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).output().unwrap();
-        String::from_utf8(output.stdout).unwrap()
-    };
-    assert_eq!(printed("topic describe t --health under-replicated --no-headers"), "");
+    let mut sick = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    sick.args(["-b", &brokers, "topic", "describe", "t", "--health", "under-replicated", "--no-headers"]);
+    until("the move is told", LONG, || sick.output().ok().filter(|output| output.status.success() && output.stdout.is_empty()));
 }
 
 #[test]
