@@ -129,7 +129,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s D -l delimiter -d 
 complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates; several must all hold' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l isolation -d 'Whether records of open and aborted transactions show [default: committed]' -r -f -a "committed\t''
 uncommitted\t''"
-complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it gave us something' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it told us our share, and a failure where it does not within default.api.timeout.ms' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s b -l brokers -d 'Brokers to ask first [env: KLOG_BROKERS; default: the profile\'s, a local cluster\'s, localhost:9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s X -l property -d 'Set a client property by Kafka\'s name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s F -l properties -d 'Take brokers and client properties from a file of Kafka\'s tools or of kcat, such as client.properties' -r
