@@ -539,12 +539,21 @@ async fn a_client_that_does_not_read_keeps_nobody_from_the_controller() {
     };
     let filler = frame(ApiKey::ApiVersions, 0, &|header| encode_request(header, &ApiVersionsRequest::default()).bytes);
     let last = frame(ApiKey::CreateTopics, 5, &|header| encode_request(header, &new_topic("unread", 1)).bytes);
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_recv_buffer_size(4096).unwrap();
-    let mut deaf = socket.connect(nodes.server(other).address()).await.unwrap();
-    // One read takes it all, and the answers are too few to be sent before the last request is begun.
-    deaf.write_all(&[filler.repeat(400), last].concat()).await.unwrap();
-    nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some()).await;
+    let mut deaf = Vec::new();
+    // One read takes it all, and the answers are too few to be sent before the last request is begun: unless the machine is so slow that
+    // the connection's turn ends first. Then it stands still with nothing in its hands, and another client tries.
+    loop {
+        assert!(deaf.len() < 20, "its request does not go on");
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(4096).unwrap();
+        let mut client = socket.connect(nodes.server(other).address()).await.unwrap();
+        client.write_all(&[&filler.repeat(400)[..], &last].concat()).await.unwrap();
+        deaf.push(client);
+        let made = nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some());
+        if tokio::time::timeout(Duration::from_secs(2), made).await.is_ok() {
+            break;
+        }
+    }
     assert_eq!(nodes.ask(other, 5, &new_topic("t", 1)).await.topics[0].error_code, 0);
 }
 
