@@ -560,10 +560,15 @@ fn a_position_that_is_gone_is_replaced_as_auto_offset_reset_says() {
 #[test]
 fn a_quota_that_outlasts_the_timeout_is_not_taken_for_the_end() {
     let node = Node::start();
-    ok(&node, &["produce", "t", "-X", "batch.size=1000"], lines(1..=20_000).as_bytes());
-    let read = ["consume", "t", "--timeout", "5s", "-X", "max.partition.fetch.bytes=5000"];
     ok(&node, &["quota", "set", "--client-defaults", "consumer_byte_rate=100"], b"");
-    let output = klog(&node, &read, b"");
-    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("t-0 has more records"), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("a broker holds us to a quota"), "{output:?}");
+    // 1000 bytes are free, and each 100 beyond them cost a second: many short pauses, or one long one. Each run of `produce` makes one batch.
+    for (topic, first_bytes) in [("short", 1000), ("long", 3000)] {
+        for value in ["x".repeat(first_bytes), "y".repeat(1000)] {
+            ok(&node, &["produce", topic, "-z", "none"], value.as_bytes());
+        }
+        let output = klog(&node, &["consume", topic, "--timeout", "5s", "-X", &format!("client.id={topic}")], b"");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && said.contains(&format!("{topic}-0 has more records")), "{output:?}");
+        assert!(said.contains("a broker holds us to a quota"), "{output:?}");
+    }
 }

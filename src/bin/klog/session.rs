@@ -32,8 +32,8 @@ const WORKERS_COUNT: usize = 2;
 /// When a person begins to wonder why there is no answer.
 const SLOW_AFTER: Duration = Duration::from_secs(8);
 
-/// A pause that has so long to go looks like a command that hangs.
-const PAUSE_TOLD: Duration = Duration::from_secs(2);
+/// So much of a quota's pauses, in one or in many, looks like a command that hangs.
+const PAUSES_TOLD: Duration = Duration::from_secs(2);
 
 /// A client and what runs it.
 pub struct Session {
@@ -145,9 +145,9 @@ impl Session {
         self.runtime.block_on(async {
             tokio::select! {
                 () = &mut answer => return,
-                () = tokio::time::sleep(SLOW_AFTER) => match self.client.quota_pause() {
+                () = tokio::time::sleep(SLOW_AFTER) => match self.client.throttled() {
                     Duration::ZERO => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
-                    pause => tell_pause(pause, talk),
+                    pauses => tell_pauses(pauses, talk),
                 },
             }
             answer.await;
@@ -156,14 +156,14 @@ impl Session {
 }
 
 async fn tell_quota(client: Client, talk: Talk) {
-    while client.quota_pause() < PAUSE_TOLD {
-        tokio::time::sleep(PAUSE_TOLD).await;
+    while client.throttled() < PAUSES_TOLD {
+        tokio::time::sleep(PAUSES_TOLD).await;
     }
-    tell_pause(client.quota_pause(), talk);
+    tell_pauses(client.throttled(), talk);
 }
 
-fn tell_pause(left: Duration, talk: Talk) {
-    talk.note(format!("a broker holds us to a quota: this pause lasts {:.0} s more (klog quota list)", left.as_secs_f64().ceil()));
+fn tell_pauses(pauses: Duration, talk: Talk) {
+    talk.note(format!("a broker holds us to a quota: it has ordered {:.0} s of pauses so far (klog quota list)", pauses.as_secs_f64().ceil()));
 }
 
 fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {

@@ -74,6 +74,8 @@ struct Shared {
     heard: Pulse,
     /// The last bytes that left.
     wrote: Pulse,
+    /// See [`Connection::throttled`].
+    throttled_ms: AtomicU64,
 }
 
 /// How a connection ended.
@@ -142,6 +144,7 @@ impl Shared {
             has_posted: AtomicBool::new(false),
             heard: Pulse::new(),
             wrote: Pulse::new(),
+            throttled_ms: AtomicU64::new(0),
         })
     }
 
@@ -305,9 +308,9 @@ impl Connection {
         self.offer.features.get(name).copied().unwrap_or_default()
     }
 
-    /// For how much longer the broker reads nothing, because of a quota (KIP-219).
-    pub(super) fn pause(&self) -> Duration {
-        self.shared.heard.last().saturating_duration_since(Instant::now())
+    /// The pauses that the broker has ordered because of a quota (KIP-219), all together; time that several share counts once.
+    pub(super) fn throttled(&self) -> Duration {
+        Duration::from_millis(self.shared.throttled_ms.load(Ordering::Relaxed))
     }
 
     /// Why it ended, if it did.
@@ -423,6 +426,8 @@ impl Connection {
         })?;
         // A broker that holds us to a quota reads nothing for that long (KIP-219).
         if let Some(ms) = response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| 0 < *ms) {
+            let ordered_ms = self.shared.heard.last().saturating_duration_since(Instant::now()).as_millis();
+            self.shared.throttled_ms.fetch_add(ms.saturating_sub(u64::try_from(ordered_ms).unwrap_or(u64::MAX)), Ordering::Relaxed);
             self.shared.heard.beat(Duration::from_millis(ms));
         }
         Ok(response)

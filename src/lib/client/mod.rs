@@ -361,10 +361,10 @@ impl Client {
         Err(failed)
     }
 
-    /// What is left of the longest pause that a broker has ordered because of a quota; zero where there is none.
-    pub fn quota_pause(&self) -> Duration {
-        let pause = |slot: &Arc<Slot>| Some(slot.state.try_lock().ok()?.connection.as_ref()?.pause());
-        lock(&self.shared.slots).values().filter_map(pause).max().unwrap_or_default()
+    /// The pauses that a broker has ordered because of a quota (KIP-219), past and to come, on the connection that has had most of them.
+    pub fn throttled(&self) -> Duration {
+        let throttled = |slot: &Arc<Slot>| Some(slot.state.try_lock().ok()?.connection.as_ref()?.throttled());
+        lock(&self.shared.slots).values().filter_map(throttled).max().unwrap_or_default()
     }
 
     /// Whom [`Client::call_any`] asks, one after the other.
