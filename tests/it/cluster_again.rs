@@ -490,8 +490,9 @@ fn a_command_finds_its_own_programs_and_no_other_cluster() {
 /// Nodes are watched for as long as the command is left alone, and not once it is being ended.
 #[test]
 fn what_a_terminal_interrupts_is_the_command_alone() {
+    // The shell waits for a subshell: a trap that falls due just before a `read` of its own would not end that.
     let script =
-        r#"node=$(klog cluster status --no-headers | cut -f 2); trap 'kill -9 $node; read line; exit 7' INT; echo waiting; read line"#;
+        r#"node=$(klog cluster status --no-headers | cut -f 2); trap 'kill -9 $node; read line; exit 7' INT; (echo waiting; read line); :"#;
     let mut command = std::process::Command::new("setsid");
     command.args(["--ctty", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1", "--", "sh", "-c", script]);
     let mut terminal = crate::terminal::Terminal::start(command);

@@ -21,6 +21,7 @@ use crate::exit::{self, Failure};
 use crate::flags::{in_kafkas_words, property, text, texts, typed_properties};
 use crate::output::Talk;
 use crate::profiles::{self, Picked, Profile, Profiles};
+use crate::signals;
 
 /// How long a verb that reads up to an end waits for a partition that nobody leads. Apache Kafka takes 13 s to elect after a crash.
 pub const LEADERLESS_MAX: Duration = Duration::from_secs(20);
@@ -48,7 +49,7 @@ pub struct Session {
 impl Session {
     /// Connects with what the flags say. One thread does, for a verb that asks and answers.
     pub fn open(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Session> {
-        let runtime = runtime_of(&mut Builder::new_current_thread())?;
+        let runtime = signals::runtime(&mut Builder::new_current_thread())?;
         Ok(Session { told_when_slow: Some(talk), ..Session::connect(runtime, config(matches, talk)?)? })
     }
 
@@ -73,7 +74,7 @@ impl Session {
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.
     pub fn open_parallel(target: Target) -> anyhow::Result<Session> {
         crate::threads::check(WORKERS_COUNT)?;
-        let runtime = runtime_of(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
+        let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
         let talk = target.talk;
         let session = Session::connect(runtime, target)?;
         session.runtime.spawn(tell_quota(session.client.clone(), talk));
@@ -163,11 +164,10 @@ async fn tell_quota(client: Client, talk: Talk) {
 }
 
 fn tell_pauses(pauses: Duration, talk: Talk) {
-    talk.note(format!("a broker holds us to a quota: it has ordered {:.0} s of pauses so far (klog quota list)", pauses.as_secs_f64().ceil()));
-}
-
-fn runtime_of(builder: &mut Builder) -> anyhow::Result<Runtime> {
-    builder.on_thread_start(crate::signals::deafen).enable_all().build().context("starting the runtime")
+    talk.note(format!(
+        "a broker holds us to a quota: it has ordered {:.0} s of pauses so far (klog quota list)",
+        pauses.as_secs_f64().ceil()
+    ));
 }
 
 /// An error of brokers that were not typed says where they come from: an environment may be older than the cluster. A login that a profile

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anyhow::Context;
 use klog::cluster::{End, Ends};
 use nix::libc::{SI_KERNEL, SIGINT};
 use nix::sys::signal::{Signal, killpg, raise};
@@ -14,6 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use signal_hook::low_level::emulate_default_handler;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
 use crate::output::Talk;
@@ -65,6 +67,11 @@ pub fn deafen() {
     let _ = (Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP).thread_block();
 }
 
+/// A runtime whose own threads are deaf, see [`deafen`].
+pub fn runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
+    builder.on_thread_start(deafen).enable_all().build().context("starting the runtime")
+}
+
 /// Whether the verb was asked to end.
 #[derive(Clone, Debug)]
 pub struct Stop {
@@ -96,7 +103,7 @@ impl Stop {
 
     fn install_with(talk: Talk, on_first: impl FnOnce() + Send + 'static) -> io::Result<Stop> {
         // A thread of its own: any other may stand in a write that nobody reads, or wait for one that does.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         let mut ends = {
             let _inside = runtime.enter();
             ends()?

@@ -13,7 +13,7 @@ use klog::cluster::{Cluster, Home, ThrowAway, named_by_environment};
 use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
-use crate::cmd::cluster::{interruptible, pick, program};
+use crate::cmd::cluster::{interruptible, pick, program, runtime};
 use crate::cmd::place::{self, Ends};
 use crate::exit::cluster::failure;
 use crate::exit::{FAILED, Failure, Silent};
@@ -100,8 +100,7 @@ impl Place {
         };
         if let Some(away) = &away {
             let plan = away.plan(program()?, REPLICAS, BTreeMap::new());
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(interruptible(talk, "starting the nodes", plan.up()))?;
+            runtime()?.block_on(interruptible(talk, "starting the nodes", plan.up()))?;
         }
         let state = Cluster::peek(&home).map_err(failure)?;
         if state.living().len() < REPLICAS {

@@ -31,8 +31,9 @@ use crate::session::usual_brokers;
 use crate::signals;
 use crate::{advice, client_file};
 
-fn runtime() -> anyhow::Result<Runtime> {
-    Builder::new_current_thread().enable_all().build().context("starting the runtime")
+/// What the launcher works in.
+pub fn runtime() -> anyhow::Result<Runtime> {
+    signals::runtime(&mut Builder::new_current_thread())
 }
 
 /// This very binary, which nodes are started with.
