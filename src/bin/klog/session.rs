@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, ConfigResource, Topics, with_port};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Topics, with_port};
 use klog::cluster::{self, ClusterError};
 use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
@@ -137,7 +137,7 @@ impl Session {
 
     /// All settings of a topic, in order of name.
     pub fn topic_settings(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.wait(self.client.admin().configs_of(ConfigResource::topic(topic), false))
+        self.wait(self.client.admin().topic_configs(topic))
     }
 
     /// Not generic, or the runtime's loop would be compiled anew for each question that any verb asks.

@@ -189,6 +189,11 @@ impl Admin {
         self.describe_resource(&resource, documentation).await?.1
     }
 
+    /// All settings of a topic, in order of name, without their documentation.
+    pub async fn topic_configs(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.configs_of(ConfigResource::topic(topic), false).await
+    }
+
     /// Changes settings of one resource, all or none; `validate_only` only checks.
     pub async fn alter_configs(&self, resource: &ConfigResource, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {

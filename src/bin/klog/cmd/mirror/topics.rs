@@ -293,12 +293,12 @@ impl Mirror {
 
 /// All settings of a topic; none where they are not said.
 async fn settings_of(client: &Client, topic: &TopicName) -> Vec<ConfigEntry> {
-    client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await.unwrap_or_default()
+    client.admin().topic_configs(topic.as_str()).await.unwrap_or_default()
 }
 
 /// What holds for a topic of the settings that delete records, whoever has set it.
 async fn limits_of(client: &Client, topic: &TopicName) -> Result<Settings, ClientError> {
-    let entries = client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?;
+    let entries = client.admin().topic_configs(topic.as_str()).await?;
     let limits = entries.into_iter().filter(|entry| is_limit(&entry.name));
     Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect())
 }

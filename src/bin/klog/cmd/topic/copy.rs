@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position,
-    TopicInfo, Topics,
+    Client, ClientError, CommittedOffset, ConfigEntry, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position, TopicInfo,
+    Topics,
 };
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
@@ -300,7 +300,7 @@ pub async fn like(client: &Client, topic: &TopicInfo) -> Result<NewTopic, Client
 
 /// What was set for a topic alone.
 pub async fn own_settings(client: &Client, topic: &TopicName) -> Result<BTreeMap<String, String>, ClientError> {
-    Ok(own_of(&client.admin().configs_of(ConfigResource::topic(topic.as_str()), false).await?))
+    Ok(own_of(&client.admin().topic_configs(topic.as_str()).await?))
 }
 
 /// The same of all its settings.
