@@ -9,7 +9,6 @@ use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataRespon
 use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
 use klog::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
 use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klog::wire::api::k22_init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
 use klog::wire::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
@@ -150,18 +149,17 @@ fn a_group_that_cannot_be_joined_has_not_been_read() {
     let watched = with_a_group();
     let refused = JoinGroupResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..Default::default() };
     watched.answers_some(move |_: JoinGroupRequest| Some(refused.clone()));
-    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=2000", 1, "--health under-min-isr");
+    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "--health under-min-isr");
     let watched = with_a_group();
     let _held = watched.holds(ApiKey::JoinGroup);
-    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=2000", 1, "has not told us our share");
+    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "has not told us our share");
 }
 
 /// As at a node that has been started since its cluster has had a controller.
 #[test]
 fn records_that_wait_for_a_producer_id_are_told_of() {
     let watched = with_a_group();
-    let (_holds, held) = std::sync::mpsc::channel::<()>();
-    watched.answers_some(move |_: InitProducerIdRequest| held.recv().ok().map(|()| InitProducerIdResponse::default()));
+    let _held = watched.holds(ApiKey::InitProducerId);
     let only_way = format!("bootstrap.servers={}", watched.address);
     let output = klog(&watched.node, &["produce", "t", "-X", "delivery.timeout.ms=6000", "-X", &only_way], b"x\n");
     assert!(String::from_utf8_lossy(&output.stderr).contains("brokers need a controller for that"), "{output:?}");
