@@ -89,6 +89,19 @@ fn positions_of_a_group_that_never_had_members_are_left_alone() {
 }
 
 #[test]
+fn a_reset_of_a_mirror_passes_over_nothing_in_a_partition_that_it_has_never_read() {
+    let (from, to) = (Node::start(), Node::start());
+    let mirror = ["mirror", from.address(), to.address(), "--name", "m"];
+    ok(&from, &["produce", "t"], b"1\n");
+    ok(&from, &mirror, b"");
+    ok(&from, &["topic", "grow", "t", "2"], b"");
+    ok(&from, &["produce", "t", "-p", "1"], b"2\n");
+    ok(&from, &["group", "reset", "m", "--to", "latest", "-y"], b"");
+    ok(&from, &mirror, b"");
+    check(&to, &["consume", "t", "-p", "1", "-e"], "2\n");
+}
+
+#[test]
 fn a_position_that_was_moved_by_hand_holds_for_the_same_target_alone() {
     let (from, to) = (Node::start(), Node::start());
     let mirror = ["mirror", from.address(), to.address(), "--name", "m"];

@@ -8,12 +8,16 @@ use klog::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse}
 use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
 use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
 use klog::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
+use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
 use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
 use klog::wire::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
 use klog::wire::api::k42_delete_groups::{self as k42, DeleteGroupsRequest, DeleteGroupsResponse};
 use klog::wire::api::k45_alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
+use klog::wire::api::k46_list_partition_reassignments::{
+    self as k46, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+};
 use klog::wire::api::k55_describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use klog::wire::error::ErrorCode;
 
@@ -153,6 +157,52 @@ fn a_group_that_cannot_be_joined_has_not_been_read() {
     let watched = with_a_group();
     let _held = watched.holds(ApiKey::JoinGroup);
     ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "has not told us our share");
+}
+
+#[test]
+fn nor_has_one_whose_rebalance_does_not_end() {
+    let watched = with_a_group();
+    let rebalance = HeartbeatResponse { error_code: ErrorCode::RebalanceInProgress.code(), ..Default::default() };
+    let refused = JoinGroupResponse { error_code: ErrorCode::CoordinatorNotAvailable.code(), ..Default::default() };
+    let has_begun = Arc::<AtomicBool>::default();
+    let begins = Arc::clone(&has_begun);
+    watched.answers_some(move |_: HeartbeatRequest| {
+        begins.store(true, Ordering::SeqCst);
+        Some(rebalance.clone())
+    });
+    watched.answers_some(move |_: JoinGroupRequest| has_begun.load(Ordering::SeqCst).then(|| refused.clone()));
+    let eager = "-X partition.assignment.strategy=range -X heartbeat.interval.ms=50";
+    ends(&watched.node, &format!("consume t -g g --timeout 5s -X default.api.timeout.ms=5000 {eager}"), 1, "joining the group");
+}
+
+#[test]
+fn a_reset_leaves_out_a_partition_without_a_leader_unless_it_is_named() {
+    let watched = with_a_group();
+    ok(&watched.node, &["topic", "grow", "t", "2"], b"");
+    watched.answers::<MetadataRequest>(metadata(&watched.node, "t", |topic| {
+        (topic.partitions[1].leader_id, topic.partitions[1].error_code) = (-1, ErrorCode::LeaderNotAvailable.code());
+    }));
+    let only_way = format!("-X bootstrap.servers={}", watched.address);
+    ends(&watched.node, &format!("group reset g -t t --to latest -y {only_way}"), 1, "t-1");
+    check(&watched.node, &["group", "export", "g"], "t,0,0\n");
+    ends(&watched.node, &format!("group reset g --to latest -y {only_way}"), 0, "it is left out");
+    check(&watched.node, &["group", "export", "g"], "t,0,1\n");
+}
+
+/// 2 is out of sync. Of the two that a move brings, 3 is there and 4 on its way.
+#[test]
+fn a_move_neither_adds_to_the_replicas_nor_makes_up_for_one_that_is_gone() {
+    let watched = with_a_group();
+    let replicas = vec![1, 2, 3, 4];
+    watched.answers::<MetadataRequest>(metadata(&watched.node, "t", |topic| {
+        (topic.partitions[0].replica_nodes, topic.partitions[0].isr_nodes) = (replicas.clone(), vec![1, 3]);
+    }));
+    let moving = k46::ResponsePartition { replicas, adding_replicas: vec![3, 4], removing_replicas: vec![1], ..Default::default() };
+    let topics = vec![k46::ResponseTopic { name: "t".into(), partitions: vec![moving] }];
+    watched.answers::<ListPartitionReassignmentsRequest>(ListPartitionReassignmentsResponse { topics, ..Default::default() });
+    let only_way = format!("-X bootstrap.servers={}", watched.address);
+    ends(&watched.node, &format!("topic list --no-headers {only_way}"), 0, "t\t1\t3\t");
+    ends(&watched.node, &format!("topic describe t --health under-replicated --no-headers {only_way}"), 0, "t\t0\t");
 }
 
 /// As at a node that has been started since its cluster has had a controller.
