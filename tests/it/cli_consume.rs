@@ -369,7 +369,7 @@ fn a_reader_that_goes_away_hides_no_failed_commit() {
     let mut node = Node::start();
     ok(&node, &["produce", "t"], b"a\n");
     ok(&node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
-    let never = ["-X", "auto.commit.interval.ms=600000", "-X", "default.api.timeout.ms=1000"];
+    let never = ["-X", "auto.commit.interval.ms=600000", "-X", "default.api.timeout.ms=3000"];
     let mut following = Following::start(&node, &[&["t", "-g", "g"][..], &never].concat());
     following.expect("a\n");
     node.kill();

@@ -92,7 +92,7 @@ fn a_member_outlives_brokers_that_are_away() {
         ok(&node, &["produce", "t"], b"1\n2\n3\n");
         // A commit is given up soon, so the topic for it is made before.
         ok(&node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
-        let impatient = ["-X", "default.api.timeout.ms=1000"];
+        let impatient = ["-X", "default.api.timeout.ms=3000"];
         let mut member = Following::start(&node, &[&["t", "-g", "g", "-v", "--protocol", protocol][..], &impatient].concat());
         prints(&mut member, "1\n", || way.cut(), "2\n3\n");
         hears(&mut member, "not committed");

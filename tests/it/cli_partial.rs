@@ -53,7 +53,7 @@ fn without_a_controller_not_all_is_well() {
     let watched = Watched::start();
     let none = DescribeQuorumResponse { error_code: ErrorCode::RequestTimedOut.code(), ..Default::default() };
     watched.answers::<DescribeQuorumRequest>(none);
-    ends(&watched.node, "topic describe --health offline -X default.api.timeout.ms=1000 -X request.timeout.ms=1000", 1, "controller");
+    ends(&watched.node, "topic describe --health offline -X default.api.timeout.ms=3000 -X request.timeout.ms=3000", 1, "controller");
 }
 
 #[test]

@@ -109,8 +109,8 @@ fn a_signal_before_the_end_of_a_file_is_a_failure() {
     assert!(code == Some(1) && stderr.contains("a signal came before the end of the input"), "{code:?} {stderr}");
     // What lies ready in a pipe is part of the input as well.
     let (child, mut stdin) = start(&node, &["--rate", "1"]);
-    stdin.write_all(b"last 1\nlast 2\nlast 3\n").unwrap();
-    until("the first is stored", LONG, || stored(&node).ends_with("last 1\n").then_some(()));
+    stdin.write_all("last\n".repeat(200).as_bytes()).unwrap();
+    until("the first is stored", LONG, || stored(&node).ends_with("last\n").then_some(()));
     interrupt(&child);
     assert_eq!(ended(child).0, Some(1));
 }

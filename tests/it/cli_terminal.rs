@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 use crate::between::Watched;
 use crate::cli_records::{check, lines, ok};
 use crate::place::Place;
-use crate::support::Node;
+use crate::support::{LONG, Node, until};
 use crate::terminal::Terminal;
 
 fn klog(node: &Node, words: &str) -> Terminal {
@@ -260,13 +260,17 @@ fn a_script_ends_with_the_verb_that_a_key_has_broken_off() {
 
 #[test]
 fn the_key_for_quitting_is_the_commands_alone() {
-    let inner = r#"trap "echo heard \$((++n))" QUIT; echo waiting; while [ "$n" != 2 ]; do read -t 0.05; done; exit 7"#;
+    let inner = r#"n=0; trap "echo heard \$((++n))" QUIT; echo waiting; while [ $n -lt 2 ]; do read -t 0.05; done; exit 7"#;
     let place = Place::new();
     let mut running = script(&place, &format!("exec $K cluster run -n 1 -- bash -c '{inner}'"));
     running.shows("waiting");
     running.press("\x1c");
     running.shows("heard 1");
-    running.signal(Signal::SIGQUIT);
+    // One that comes while the key's is still pending is lost in that.
+    until("it is passed on", LONG, || {
+        running.signal(Signal::SIGQUIT);
+        running.text().contains("heard 2").then_some(())
+    });
     assert_eq!(running.ended(), Some(7));
 }
 

@@ -11,13 +11,22 @@ use crate::place::Place;
 use crate::support::{LONG, Node, ending_signals, until};
 use crate::terminal::Terminal;
 
+/// By itself `top` takes a second without an answer for a problem, and a busy machine has such seconds.
+const LOOK: &[&str] = &[
+    "top",
+    "--interval=50ms",
+    "-Xsocket.connection.setup.timeout.ms=30000",
+    "-Xrequest.timeout.ms=30000",
+    "-Xdefault.api.timeout.ms=30000",
+];
+
 #[test]
 fn without_a_terminal_it_is_one_look() {
     let node = Node::start();
     ok(&node, &["topic", "create", "orders", "-p", "2"], b"");
     ok(&node, &["produce", "orders", "-p", "1"], lines(1..=100).as_bytes());
     ok(&node, &["consume", "orders", "-g", "billing", "-c", "30"], b"");
-    let look = |arguments: &[&str]| ok(&node, &[&["top", "--interval", "50ms"], arguments].concat(), b"");
+    let look = |arguments: &[&str]| ok(&node, &[LOOK, arguments].concat(), b"");
     let shown: Value = serde_json::from_slice(&look(&["--json"])).unwrap();
     let topic = &shown["topics"][0];
     assert_eq!((&topic["name"], &topic["partitions"], &topic["records"]), (&"orders".into(), &2.into(), &100.into()), "{shown}");
@@ -33,7 +42,7 @@ fn without_a_terminal_it_is_one_look() {
     assert!(tables[1].starts_with("TOPIC") && tables[1].contains("orders\t2\t2/2\t100\t0\t"), "{text}");
     assert_eq!(tables[2], "GROUP\tSTATE\tMEMBERS\tLAG\tREAD/S\nbilling\tEmpty\t0\t70\t0\n", "{text}");
     // Only what is asked for, and a word where that is not there.
-    let none = klog(&node, &["top", "--interval", "50ms", "--json", "-t", "ord", "-i"], b"");
+    let none = klog(&node, &[LOOK, &["--json", "-t", "ord", "-i"]].concat(), b"");
     let shown: Value = serde_json::from_slice(&none.stdout).unwrap();
     assert_eq!((none.status.code(), &shown["topics"]), (Some(1), &serde_json::json!([])));
     assert_eq!(shown["problems"], serde_json::json!(["topic 'ord' does not exist"]));
@@ -92,8 +101,11 @@ fn it_can_be_suspended() {
     live.press("\x1a");
     live.showed("stopped: 148");
     assert!(!live.is_taken());
+    let pictures_count = |live: &Terminal| live.letters().matches("quit").count();
+    let before = pictures_count(&live);
     live.press("\n");
-    until("it has the screen again", LONG, || live.is_taken().then_some(()));
+    // Keys count from the first picture on.
+    until("it has the screen again", LONG, || (live.is_taken() && before < pictures_count(&live)).then_some(()));
     live.press("q");
     live.ends();
 }
@@ -225,6 +237,6 @@ fn a_member_that_has_committed_nothing_in_a_partition_may_lag_there() {
     ok(&node, &["group", "reset", "g", "-t", "t:0", "--to", "0", "-y"], b"");
     let mut member = Following::start(&node, &["t", "-g", "g", "-X", "enable.auto.commit=false"]);
     member.expect(&lines(1..=7));
-    let shown = String::from_utf8(ok(&node, &["top", "--interval", "50ms"], b"")).unwrap();
+    let shown = String::from_utf8(ok(&node, LOOK, b"")).unwrap();
     assert!(shown.contains("g\tStable\t1\t0 (+7?)\t"), "{shown}");
 }

@@ -398,7 +398,7 @@ fn a_start_that_is_interrupted_leaves_nothing() {
     let mut command = place.command(&["cluster", "up", "-d", "-n", "1", "--port", "auto"]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
-    // Bit 2 of the caught signals is SIGINT: from then on it is not the default that ends the process.
+    // A signal shows as caught a moment before its handler does anything. SIGTERM is taken over after SIGINT.
     let catches = || {
         fs::read_to_string(&status)
             .ok()?
@@ -406,7 +406,7 @@ fn a_start_that_is_interrupted_leaves_nothing() {
             .find_map(|line| line.strip_prefix("SigCgt:"))
             .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
     };
-    until("it catches signals", LONG, || catches().filter(|mask| mask & 2 != 0));
+    until("it catches signals", LONG, || catches().filter(|mask| mask & (1 << (Signal::SIGTERM as i32 - 1)) != 0));
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(130));
     assert_eq!(place.nodes(), []);
