@@ -25,6 +25,8 @@ const PF_EXITING: u32 = 4;
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
 /// How long threads may take to stand still.
 const STANDS_STILL_WITHIN: Duration = Duration::from_secs(5);
+/// How long a program may take to be loaded.
+const LOADED_WITHIN: Duration = Duration::from_secs(2);
 /// Between two looks at a process whose end is awaited.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// The same where the end is awaited for long.
@@ -229,8 +231,24 @@ pub fn command_line(pid: i32) -> Vec<String> {
 
 /// The environment that a process was started with, as `NAME=VALUE`; empty where we may not look.
 pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
-    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    environment.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+    let read = || fs::read(format!("/proc/{pid}/environ"));
+    let mut environment = read();
+    // Race: amid `execve` there is none.
+    if environment.as_ref().is_ok_and(Vec::is_empty) {
+        let until = Instant::now() + LOADED_WITHIN;
+        while is_being_loaded(pid) && Instant::now() < until {
+            std::thread::park_timeout(LOOK_EVERY);
+        }
+        environment = read();
+    }
+    environment.unwrap_or_default().split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+}
+
+/// Whether it has memory and no code yet: `vsize` and `startcode`, fields 23 and 26 of `stat`. The kernel sets that after the environment.
+fn is_being_loaded(pid: i32) -> bool {
+    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/stat")).unwrap_or_default();
+    let field = |number: usize| text.rsplit_once(')')?.1.split_whitespace().nth(number - 3);
+    field(23) != Some("0") && field(26) == Some("0")
 }
 
 /// The processes that we, or the owner of this folder, have started with a variable that names it. Anybody can set one, and root sees them all.
@@ -328,6 +346,17 @@ mod tests {
         assert!(!process.lives());
         child.wait().unwrap();
         assert!(!process.signal_through(refused(), Signal::KILL).unwrap());
+    }
+
+    /// `spawn` returns amid the child's `execve`.
+    #[test]
+    fn a_program_that_is_just_being_loaded_has_its_variables() {
+        for _ in 0..50 {
+            let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+            let has_any = variables(child.id().cast_signed()).any(|pair| !pair.is_empty());
+            child.wait().unwrap();
+            assert!(has_any);
+        }
     }
 
     #[test]
