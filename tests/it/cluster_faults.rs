@@ -286,11 +286,11 @@ fn a_node_that_cannot_write_what_it_promises_stops_and_the_others_go_on() {
     assert_eq!(trio.produce(2, "t", -1, b"a"), ErrorCode::None);
     let pid = trio.of(2, "pid").as_i64().unwrap();
     fill(&seen_by(&trio, pid, "klog-quorum/filler"));
-    // Every entry of the metadata log goes to node 2 too.
+    // Every entry of the metadata log goes to node 2 too. Long ones soon fill the page that it has begun.
     let mut made_count = 0;
     until("node 2 ends", LONG, || {
         made_count += 1;
-        trio.place.klog(&["topic", "create", "-q", &format!("more-{made_count}"), "-p", "50", "-r", "1"]);
+        trio.place.klog(&["quota", "set", "--client-id", &format!("{made_count:030000}"), "producer_byte_rate=1"]);
         (trio.of(2, "state") == "died").then_some(())
     });
     let logs = trio.place.cluster("logs 2");

@@ -12,6 +12,7 @@ use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
 use klog::wire::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
+use klog::wire::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
 use klog::wire::api::k51_alter_user_scram_credentials::{self as k51, AlterUserScramCredentialsRequest};
 use klog::wire::api::k55_describe_quorum as k55;
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
@@ -532,22 +533,31 @@ async fn a_client_that_does_not_read_keeps_nobody_from_the_controller() {
     let mut nodes = Nodes::prepare(3, &[ONE_CONTROLLER], "127.0.0.1");
     nodes.hold_little();
     nodes.begin(1..=3).await;
-    let other = nodes.controller().await % 3 + 1;
+    let controller = nodes.controller().await;
+    let other = controller % 3 + 1;
     let frame = |key: ApiKey, version, encode: &dyn Fn(&RequestHeader) -> Vec<u8>| {
         let bytes = encode(&RequestHeader { key: key.number(), version, correlation_id: 0, client_id: None });
         [&u32::try_from(bytes.len()).unwrap().to_be_bytes()[..], &bytes].concat()
     };
-    let filler = frame(ApiKey::ApiVersions, 0, &|header| encode_request(header, &ApiVersionsRequest::default()).bytes);
+    // A short request with an answer that is quickly made, and more than the sockets hold.
+    for number in 0..6 {
+        let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        klog.args(["-b", &nodes.server(controller).address().to_string(), "quota", "set", "producer_byte_rate=1", "--client-id"]);
+        klog.arg(format!("{number:030000}")).assert().success();
+    }
+    nodes.ask(controller, 5, &new_topic("later", 1)).await;
+    nodes.until(other, "it has heard of all that", |node| node.image().topic("later").is_some()).await;
+    let filler = frame(ApiKey::DescribeClientQuotas, 0, &|header| encode_request(header, &DescribeClientQuotasRequest::default()).bytes);
     let last = frame(ApiKey::CreateTopics, 5, &|header| encode_request(header, &new_topic("unread", 1)).bytes);
     let mut deaf = Vec::new();
-    // One read takes it all, and the answers are too few to be sent before the last request is begun: unless the machine is so slow that
+    // The answer is too short to be sent before the last request is begun: unless the machine stands still just then, and
     // the connection's turn ends first. Then it stands still with nothing in its hands, and another client tries.
     loop {
         assert!(deaf.len() < 20, "its request does not go on");
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(4096).unwrap();
         let mut client = socket.connect(nodes.server(other).address()).await.unwrap();
-        client.write_all(&[&filler.repeat(400)[..], &last].concat()).await.unwrap();
+        client.write_all(&[&filler[..], &last].concat()).await.unwrap();
         deaf.push(client);
         let made = nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some());
         if tokio::time::timeout(Duration::from_secs(2), made).await.is_ok() {
