@@ -2,7 +2,7 @@
 //! never taken for it. Owns what `/proc` says of processes; must never know what they run.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -25,6 +25,10 @@ const PF_EXITING: u32 = 4;
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
 /// How long threads may take to stand still.
 const STANDS_STILL_WITHIN: Duration = Duration::from_secs(5);
+/// Room for a usual environment, which has to come in one read.
+const GIVEN_BYTES: usize = 16 << 10;
+/// How often an empty one is read again: wrappers such as `env` and `nice` load one program after the other.
+const EMPTY_READS_MAX: u32 = 4;
 /// How long a program may take to be loaded.
 const LOADED_WITHIN: Duration = Duration::from_secs(2);
 /// Between two looks at a process whose end is awaited.
@@ -134,9 +138,9 @@ impl Process {
     fn stands_still(&self) -> bool {
         let Ok(threads) = fs::read_dir(format!("/proc/{}/task", self.pid)) else { return true };
         threads.flatten().all(|thread| {
-            let line = fs::read_to_string(thread.path().join("stat"));
+            let line = text_of(thread.path().join("stat"));
             // A thread that is gone does nothing either.
-            line.ok().and_then(|line| parse_stat(&line)).is_none_or(|(life, _)| life != Life::Running)
+            line.and_then(|line| parse_stat(&line)).is_none_or(|(life, _)| life != Life::Running)
         })
     }
 
@@ -185,17 +189,14 @@ impl Process {
 
     /// Private memory in bytes: mapped log files do not count.
     pub fn private_bytes(&self) -> Option<u64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-        line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(STATUS_UNIT)
+        status_of(self.pid, "RssAnon:")?.parse::<u64>().ok()?.checked_mul(STATUS_UNIT)
     }
 }
 
 /// What the process does and when it began, from the one line of its first thread's `stat`. Not from `/proc/PID/stat`: QEMU, by which containers of
 /// another architecture run, makes that up for a process that asks about itself, with a beginning that nobody else sees.
 fn stat(pid: i32) -> Option<(Life, u64)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/stat")).ok()?;
-    parse_stat(&text)
+    parse_stat(&text_of(format!("/proc/{pid}/task/{pid}/stat"))?)
 }
 
 fn parse_stat(text: &str) -> Option<(Life, u64)> {
@@ -221,7 +222,7 @@ fn parse_stat(text: &str) -> Option<(Life, u64)> {
 
 /// The words of a process's command line.
 pub fn command_line(pid: i32) -> Vec<String> {
-    let bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let bytes = given_to(pid, "cmdline");
     let words = bytes.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned());
     let mut words: Vec<String> = words.collect();
     // Each word ends with a zero byte.
@@ -231,24 +232,43 @@ pub fn command_line(pid: i32) -> Vec<String> {
 
 /// The environment that a process was started with, as `NAME=VALUE`; empty where we may not look.
 pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
-    let read = || fs::read(format!("/proc/{pid}/environ"));
-    let mut environment = read();
-    // Race: amid `execve` there is none.
-    if environment.as_ref().is_ok_and(Vec::is_empty) {
-        let until = Instant::now() + LOADED_WITHIN;
-        while is_being_loaded(pid) && Instant::now() < until {
-            std::thread::park_timeout(LOOK_EVERY);
+    given_to(pid, "environ").split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+}
+
+/// `cmdline` or `environ` of a process. Race: amid `execve` they are empty, and a file that was opened before it ends there.
+fn given_to(pid: i32, name: &str) -> Vec<u8> {
+    let (until, mut bytes, mut empty_count) = (Instant::now() + LOADED_WITHIN, vec![0; GIVEN_BYTES], 0);
+    loop {
+        let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}")).and_then(|mut file| file.read(&mut bytes)) else { return Vec::new() };
+        match len {
+            0 if is_being_loaded(pid) && Instant::now() < until => std::thread::park_timeout(LOOK_EVERY),
+            // It may have been, just now.
+            0 if empty_count < EMPTY_READS_MAX => empty_count += 1,
+            _ if len == bytes.len() => bytes.resize(2 * len, 0),
+            _ => return bytes[..len].to_vec(),
         }
-        environment = read();
     }
-    environment.unwrap_or_default().split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
 }
 
 /// Whether it has memory and no code yet: `vsize` and `startcode`, fields 23 and 26 of `stat`. The kernel sets that after the environment.
+/// gVisor tells nobody's.
 fn is_being_loaded(pid: i32) -> bool {
-    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/stat")).unwrap_or_default();
-    let field = |number: usize| text.rsplit_once(')')?.1.split_whitespace().nth(number - 3);
-    field(23) != Some("0") && field(26) == Some("0")
+    let lacks_code = |pid: i32| {
+        let text = text_of(format!("/proc/{pid}/task/{pid}/stat")).unwrap_or_default();
+        let field = |number: usize| text.rsplit_once(')')?.1.split_whitespace().nth(number - 3);
+        field(23) != Some("0") && field(26) == Some("0")
+    };
+    lacks_code(pid) && !lacks_code(std::process::id().cast_signed())
+}
+
+/// A file that has a process's name in it: the kernel cuts that after 15 bytes, also amid a letter.
+fn text_of(path: impl AsRef<Path>) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
+}
+
+/// The first word of the line of a process's `status` that begins with `key`.
+pub fn status_of(pid: i32, key: &str) -> Option<String> {
+    Some(text_of(format!("/proc/{pid}/status"))?.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.to_owned())
 }
 
 /// The processes that we, or the owner of this folder, have started with a variable that names it. Anybody can set one, and root sees them all.
@@ -261,8 +281,7 @@ pub fn started_with(variable: &str, folder: &Path) -> impl Iterator<Item = i32> 
 
 /// Who has started a process: its real user, which a program that runs as its owner leaves as it is.
 fn user_of(pid: i32) -> Option<u32> {
-    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
-    String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()
+    status_of(pid, "Uid:")?.parse().ok()
 }
 
 /// A process as a person recognises it: its number and the start of its command line.
@@ -289,6 +308,7 @@ pub fn lock_holder(path: &Path) -> Option<i32> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::collections::BTreeSet;
     use std::process::{Command, Stdio};
 
     use super::*;
@@ -348,15 +368,28 @@ mod tests {
         assert!(!process.signal_through(refused(), Signal::KILL).unwrap());
     }
 
-    /// `spawn` returns amid the child's `execve`.
+    /// `spawn` returns amid the child's `execve`, and each `env` makes another.
     #[test]
-    fn a_program_that_is_just_being_loaded_has_its_variables() {
+    fn a_program_that_is_just_being_loaded_has_all_its_variables() {
         for _ in 0..50 {
-            let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
-            let has_any = variables(child.id().cast_signed()).any(|pair| !pair.is_empty());
+            let mut child = Command::new("env").args(["env", "env", "cat"]).stdin(Stdio::piped()).spawn().unwrap();
+            let pid = child.id().cast_signed();
+            let counts = BTreeSet::from_iter((0..50).map(|_| variables(pid).filter(|pair| !pair.is_empty()).count()));
             child.wait().unwrap();
-            assert!(has_any);
+            assert_eq!(counts, BTreeSet::from([std::env::vars_os().count()]));
         }
+    }
+
+    #[test]
+    fn a_name_that_is_cut_amid_a_letter_hides_no_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let program = folder.path().join("проверка");
+        std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
+        let mut child = Command::new(program).args(["-c", "echo; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let process = Process::of(child.id().cast_signed());
+        assert!(process.is_some_and(|process| process.lives() && process.private_bytes().is_some()));
+        child.wait().unwrap();
     }
 
     #[test]

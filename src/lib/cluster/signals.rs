@@ -1,6 +1,5 @@
 //! The signals by which a person or a system ends us: ^C, SIGTERM, and the end of the terminal. Must never know what is ended.
 
-use std::fs;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -96,7 +95,6 @@ impl Ends {
 
 /// Whether a process is to outlive its terminal, as under `nohup`.
 pub(super) fn ignores_hangup(process: Pid) -> bool {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & HANGUP_BIT != 0)
+    let ignored = super::process::status_of(process.as_raw(), "SigIgn:");
+    ignored.and_then(|mask| u64::from_str_radix(&mask, 16).ok()).is_some_and(|mask| mask & HANGUP_BIT != 0)
 }
