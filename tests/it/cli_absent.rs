@@ -40,6 +40,29 @@ fn a_transaction_whose_coordinator_is_away_does_not_hang() {
     }
 }
 
+/// Its fence would come behind the commit, and succeed.
+#[test]
+fn a_transaction_whose_commit_waits_for_a_replica_is_not_said_to_be_aborted() {
+    let place = Place::new();
+    place.cluster("up -d -n 3 --port auto --set broker.session.timeout.ms=60000 --set replica.lag.time.max.ms=60000").good();
+    place.words("topic create t -p 1 -r 3").good();
+    let mut writer = place.command(&["produce", "t", "--txn", "x"]).stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    writer.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
+    place.words("consume t -c 1 -o 0 --isolation uncommitted").good();
+    let coordinator = place.words("txn describe x --json").good().json()["transactions"][0]["coordinator"].as_u64().unwrap();
+    let brokers = place.status()["nodes"][coordinator as usize - 1]["address"].as_str().unwrap().to_owned();
+    place.cluster(&format!("pause {}", coordinator % 3 + 1)).good();
+    drop(writer.stdin.take());
+    let waits = |verb: &str| {
+        let said = place.words(&format!("{verb} -b {brokers} -X default.api.timeout.ms=3000")).stderr;
+        said.contains("enough replicas in sync").then_some(())
+    };
+    until("the commit waits", LONG, || waits("txn describe x"));
+    until("so does the abort", LONG, || waits("txn abort x -y"));
+    place.cluster(&format!("resume {}", coordinator % 3 + 1)).good();
+    assert!(writer.wait().unwrap().success());
+}
+
 /// The verb fails after a short wait, and says that. Where the machine stands still, the time is over at an earlier step, and it fails in other words.
 fn gives_up(place: &Place, verb: &str, said: &[&str]) {
     until(&format!("{verb} says {said:?}"), LONG, || {
@@ -167,7 +190,7 @@ fn nothing_is_promised_without_a_controller() {
     place.cluster("up -d -n 3 --port auto").good();
     place.cluster("kill 2 3").good();
     until("node 1 knows that it is alone", LONG, || place.cluster("status").stderr.contains("no controller").then_some(()));
-    for verb in ["cluster elect --dry-run", "topic delete t --if-exists -y", "cluster quorum", "cluster info"] {
+    for verb in ["cluster elect --dry-run", "topic delete t --if-exists -y", "txn abort x -y", "cluster quorum", "cluster info"] {
         gives_up(&place, verb, &["no controller within 0.5 s", "a majority of the voters"]);
     }
 }

@@ -9,6 +9,7 @@ use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use klog::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
+use klog::wire::api::k65_describe_transactions::{DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
@@ -296,10 +297,24 @@ fn what_is_committed_while_another_is_aborted_is_not_called_aborted() {
         drop(stdin);
         assert_eq!(ended(second).0, Some(0));
     });
-    let said = ok(&watched.node, &["txn", "abort", "a", "b", "-y", "--no-headers"], b"");
-    assert_eq!(String::from_utf8_lossy(&said), "a\taborted\nb\tnothing was open\n");
+    let said = text(&watched.node, &["txn", "abort", "a", "b", "-y", "--no-headers"]);
+    // Its markers are written a moment after the writer has its answer.
+    assert!(["nothing was open", "is being committed"].iter().any(|b| said == format!("a\taborted\nb\t{b}\n")), "{said}");
     drop(first_stdin);
     ended(first);
+}
+
+/// As while one of its partitions lacks replicas: readers still wait, and its records may yet appear.
+#[test]
+fn one_whose_end_is_not_written_yet_is_not_said_to_be_over() {
+    for (state, result) in [("PrepareCommit", "is being committed"), ("PrepareAbort", "is being aborted")] {
+        let watched = Watched::start();
+        let (transactional_id, transaction_state) = ("x".to_owned(), state.to_owned());
+        let transaction_states = vec![ResponseTransactionState { transactional_id, transaction_state, ..Default::default() }];
+        watched.answers::<DescribeTransactionsRequest>(DescribeTransactionsResponse { transaction_states, ..Default::default() });
+        check(&watched.node, &["txn", "abort", "x", "-y", "--no-headers"], &format!("x\t{result}\n"));
+        assert!(json(&watched.node, &["txn", "describe", "x", "--json"], "transactions")[0]["open_ms"].is_u64());
+    }
 }
 
 #[test]

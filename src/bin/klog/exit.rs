@@ -259,6 +259,10 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::CoordinatorNotAvailable, COORDINATOR),
         (ErrorCode::CoordinatorLoadInProgress, COORDINATOR),
         (ErrorCode::NotCoordinator, COORDINATOR),
+        (
+            ErrorCode::ConcurrentTransactions,
+            "the id's transaction is being ended, which needs all its partitions: klog txn describe names them, klog topic describe shows them",
+        ),
         (ErrorCode::TopicAlreadyExists, "klog topic create --if-not-exists makes that a success"),
         (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
         (ErrorCode::NonEmptyGroup, "its members have to stop first: where klog group describe shows them, klog group kick puts them out"),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::add::{add, verify};
 use super::end::{end, end_and_bump, fence};
-use super::event::{AppendFailure, AppendId, Ask, Effect, Event, Marking, Now, Record, Replied, Ticket, TxnError, TxnRules};
+use super::event::{AppendFailure, AppendId, Ask, Effect, Ending, Event, Marking, Now, Record, Replied, Ticket, TxnError, TxnRules};
 use super::init::init;
 use super::state::{Decision, Producer, Protocol, Txn, TxnState};
 use super::timers::{Timer, Timers};
@@ -112,6 +112,12 @@ impl Transactions {
     /// An id as it was committed last.
     pub fn describe(&self, id: &str) -> Option<&Txn> {
         self.ids.get(id)?.txn.as_ref()
+    }
+
+    /// Whether the record is under way that decides to commit its transaction: that is neither open any more, nor sure to be committed.
+    pub fn is_undecided(&self, id: &str) -> bool {
+        let decides = |(of, txn): &Record| **of == *id && txn.as_ref().is_some_and(|txn| txn.state == TxnState::Prepared(Ending::Commit));
+        self.ids.get(id).is_some_and(|slot| slot.is_changing) && self.appends.iter().flat_map(|under_way| &under_way.records).any(decides)
     }
 
     /// All ids, by name.

@@ -1,7 +1,9 @@
 //! Key 65, DescribeTransactions: how far transactions are (KIP-664).
 
+use std::time::{Duration, Instant};
+
 use crate::access::AclOperation;
-use crate::txn::Txn;
+use crate::txn::{Transactions, Txn};
 use crate::types::TopicPartition;
 use crate::wire::api::k65_describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTopic, ResponseTransactionState,
@@ -13,25 +15,38 @@ use super::super::rights::On;
 use super::super::to_wire;
 use super::once;
 
+/// How long a request waits for commits that are being written, and how often it looks.
+const UNDECIDED_MAX: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+
 /// Describes each transactional id that this node coordinates.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
-    let mut response = DescribeTransactionsResponse::default();
+    let (mut response, until) = (DescribeTransactionsResponse::default(), Instant::now() + UNDECIDED_MAX);
     for id in once(request.transactional_ids, String::clone) {
-        let may_see = |topic: &str| cx.has_right(AclOperation::Describe, On::Topic(topic));
-        let described = |txn: &Txn| described(txn, may_see);
         let found = match cx.may(AclOperation::Describe, On::Transaction(&id)) {
             Err(code) => Err(code),
             Ok(()) if id.is_empty() => Err(ErrorCode::InvalidRequest),
-            Ok(()) => match cx.node.read_transaction(&id, |transactions| transactions.describe(&id).map(described)).await {
-                Ok(found) => found.ok_or(ErrorCode::TransactionalIdNotFound),
-                Err(unavailable) => Err(to_wire::unavailable(unavailable)),
-            },
+            Ok(()) => describe(cx, &id, until).await,
         };
         let state =
             found.unwrap_or_else(|code| ResponseTransactionState { error_code: code.code(), ..ResponseTransactionState::default() });
         response.transaction_states.push(ResponseTransactionState { transactional_id: id, ..state });
     }
     response
+}
+
+/// Unlike Kafka it does not call a transaction open whose commit waits for replicas: who then fences its producer comes behind that commit, and
+/// believes to have aborted it. Clients ask again where they are told that the coordinator is loading.
+async fn describe(cx: &Context, id: &str, until: Instant) -> Result<ResponseTransactionState, ErrorCode> {
+    let may_see = |topic: &str| cx.has_right(AclOperation::Describe, On::Topic(topic));
+    loop {
+        let read = |all: &Transactions| (!all.is_undecided(id)).then(|| all.describe(id).map(|txn| described(txn, may_see)));
+        match cx.node.read_transaction(id, read).await.map_err(to_wire::unavailable)? {
+            Some(found) => return found.ok_or(ErrorCode::TransactionalIdNotFound),
+            None if Instant::now() < until => tokio::time::sleep(LOOK_EVERY).await,
+            None => return Err(ErrorCode::CoordinatorLoadInProgress),
+        }
+    }
 }
 
 fn described(txn: &Txn, may_see: impl Fn(&str) -> bool) -> ResponseTransactionState {

@@ -85,6 +85,11 @@ impl TransactionInfo {
     pub fn is_open(&self) -> bool {
         self.state == "Ongoing"
     }
+
+    /// Whether none is open or being ended: until then readers of committed records wait.
+    pub fn is_ended(&self) -> bool {
+        is_ended(&self.state)
+    }
 }
 
 impl Admin {
@@ -122,7 +127,8 @@ impl Admin {
         Ok(crate::client::together(ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await))).await)
     }
 
-    async fn describe_transaction(&self, id: &str) -> Result<TransactionInfo, ClientError> {
+    /// The same of one id, whose refusal is the error.
+    pub async fn describe_transaction(&self, id: &str) -> Result<TransactionInfo, ClientError> {
         let of = Coordinated::Transaction(id.to_owned());
         let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
         let code = |r: &DescribeTransactionsResponse| r.transaction_states.first().map_or(0, |state| state.error_code);

@@ -32,27 +32,28 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 }
 
 fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let session = Session::open(matches, talk)?;
+    // A former coordinator knows nothing of what was begun since.
+    let session = Session::open_current(matches, talk)?;
     let admin = session.client.admin();
     let mut report = Report::new(talk, "transactions", &["transactional id", "result"]);
     let mut open = Vec::new();
     for (id, info) in session.wait(admin.describe_transactions(ids))? {
         match info {
             Ok(info) if info.is_open() => open.push(info),
-            Ok(_) => add(&mut report, &id, false),
+            Ok(info) => add(&mut report, &info),
             Err(error) => report.fail(json!({ "transactional_id": id }), error),
         }
     }
     if talk.dry {
-        for TransactionInfo { id, .. } in &open {
-            report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false }));
+        for TransactionInfo { id, state, .. } in &open {
+            report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false, "found": state }));
         }
     } else if !open.is_empty() {
         let (names, is_sure) = (open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", "), matches.get_flag("yes"));
         session.confirm(talk, &format!("Abort what {names} wrote, and fence the producers?"), is_sure)?;
         for info @ TransactionInfo { id, .. } in &open {
             match abort(&session, info, is_sure) {
-                Ok(aborted) => add(&mut report, id, aborted),
+                Ok(found) => add(&mut report, &found),
                 Err(error) => report.fail(json!({ "transactional_id": id }), error),
             }
         }
@@ -60,26 +61,30 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
     report.finish()
 }
 
-fn add(report: &mut Report, id: &str, aborted: bool) {
-    let result = if aborted { "aborted" } else { "nothing was open" };
-    report.add(vec![id.to_owned(), result.to_owned()], json!({ "transactional_id": id, "aborted": aborted }));
+/// What became of a transaction that was found so: an open one was aborted.
+fn add(report: &mut Report, found: &TransactionInfo) {
+    let result = match found.state.as_str() {
+        _ if found.is_open() => "aborted",
+        _ if found.is_ended() => "nothing was open",
+        "PrepareCommit" => "is being committed",
+        _ => "is being aborted",
+    };
+    let object = json!({ "transactional_id": found.id, "aborted": found.is_open(), "found": found.state });
+    report.add(vec![found.id.clone(), result.to_owned()], object);
 }
 
-/// Gives whether one was open. Unless `any` will do, it fails where that is not the very one that `was`.
-fn abort(session: &Session, was: &TransactionInfo, any: bool) -> anyhow::Result<bool> {
+/// Gives how it was found. Unless `any` will do, it fails where that is not the very one that `was` open.
+fn abort(session: &Session, was: &TransactionInfo, any: bool) -> anyhow::Result<TransactionInfo> {
     let admin = session.client.admin();
     // An answer takes its time, so do the ids before this one, and who commits meanwhile is fenced without a word about that.
-    for (id, now) in session.wait(admin.describe_transactions(std::slice::from_ref(&was.id)))? {
-        let now = now?;
-        if !any && (!now.is_open() || (now.producer, now.started) != (was.producer, was.started)) {
-            return Err(ended_meanwhile(&format!("the transaction of '{id}'")).hint("with -y whichever is open is aborted").into());
-        }
-        if !now.is_open() {
-            return Ok(false);
-        }
+    let now = session.wait(admin.describe_transaction(&was.id))?;
+    if !any && (!now.is_open() || (now.producer, now.started) != (was.producer, was.started)) {
+        return Err(ended_meanwhile(&format!("the transaction of '{}'", was.id)).hint("with -y whichever is open is aborted").into());
     }
-    session.wait(admin.fence_producer(&was.id))?;
-    Ok(true)
+    if now.is_open() {
+        session.wait(admin.fence_producer(&was.id))?;
+    }
+    Ok(now)
 }
 
 fn ended_meanwhile(which: &str) -> Failure {

@@ -10,9 +10,9 @@ use klog::client::TransactionInfo;
 
 use crate::text::time::now_ms;
 
-/// For how long the transaction of an id has been open, if one is.
+/// For how long the transaction of an id has been open, if its end is not written yet.
 fn open_for(info: &TransactionInfo) -> Option<Duration> {
-    let started = info.started.filter(|_| info.is_open())?;
+    let started = info.started.filter(|_| !info.is_ended())?;
     Some(Duration::from_millis(u64::try_from(now_ms() - started.0).unwrap_or_default()))
 }
 
