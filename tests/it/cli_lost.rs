@@ -381,6 +381,16 @@ fn a_password_of_which_the_broker_has_not_heard_goes_with_its_user() {
     check(&watched.node, &["user", "list", "--no-headers"], "");
 }
 
+/// Who tried the one password would take the user for locked out.
+#[test]
+fn a_user_who_is_deleted_in_part_is_said_to_be_there() {
+    let watched = Watched::start();
+    ok(&watched.node, &["user", "create", "bob", "--password-stdin"], b"one\n");
+    let _held = watched.holds(ApiKey::AlterUserScramCredentials);
+    let (code, said) = through(&watched, "user delete bob -y -X default.api.timeout.ms=4000 -X request.timeout.ms=4000", b"");
+    assert!(code == Some(1) && said.contains("'bob' can still log in, at least by SCRAM-SHA-512"), "{said}");
+}
+
 #[test]
 fn an_end_of_an_epoch_that_is_not_told_is_a_failure() {
     let watched = Watched::start();

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
+use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential};
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
@@ -152,16 +153,23 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     for user in users {
         let deleted = session.wait(async {
             let (known, mut gone) = (known(&admin, user).await?, Vec::new());
-            for mechanism in Mechanism::ALL.into_iter().filter(|mechanism| only.is_none_or(|only| only == *mechanism)) {
+            let mut wanted = Mechanism::ALL.into_iter().filter(|mechanism| only.is_none_or(|only| only == *mechanism));
+            let has = |mechanism: &Mechanism| known.iter().any(|known| known.mechanism == *mechanism);
+            while let Some(mechanism) = wanted.next() {
                 // The broker that was asked may not have heard of the newest password, which must not stay.
                 let was_there = !dry
                     && match admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await {
                         Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
-                        deleted => deleted.map(|()| true)?,
+                        // Brokers take one mechanism of a user at a time.
+                        Err(error) => match wanted.find(has) {
+                            Some(left) => return Err(error).context(format!("'{user}' can still log in, at least by {left}")),
+                            None => return Err(error.into()),
+                        },
+                        Ok(()) => true,
                     };
-                gone.extend((was_there || known.iter().any(|known| known.mechanism == mechanism)).then_some(mechanism));
+                gone.extend((was_there || has(&mechanism)).then_some(mechanism));
             }
-            Ok::<_, ClientError>(gone)
+            anyhow::Ok(gone)
         });
         match deleted {
             Ok(gone) if gone.is_empty() => {
