@@ -124,6 +124,27 @@ async fn a_node_that_waits_for_its_cluster_is_alive_and_not_ready() {
     joining.abort();
 }
 
+/// Who restarts one node after the other, each when the one before is ready, would leave partitions with a single replica in sync.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_ready_once_it_has_caught_up() {
+    let mut nodes = Nodes::prepare(3, &[], "127.0.0.1");
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.begin(1..=3).await;
+    let brokers = nodes.server(1).address().to_string();
+    let klog = |words: &str| {
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).assert().success();
+    };
+    klog("topic create t --assign 1:3 -c follower.replication.throttled.replicas=*");
+    klog("config set follower.replication.throttled.rate=1");
+    nodes.stop(3).await;
+    klog("bench produce -t t -c 10 --size 900000");
+    nodes.open(3).await;
+    let address = nodes.server(3).http_address().unwrap().to_string();
+    assert_eq!(get(&address, "/readyz"), (503, "the node has not caught up with all its partitions yet\n".to_owned()));
+    klog("config unset follower.replication.throttled.rate");
+    until("it is ready", LONG, || (get(&address, "/readyz").0 == 200).then_some(()));
+}
+
 /// Or sums over all nodes would count a partition twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_cut_off_leads_nothing() {

@@ -291,7 +291,7 @@ impl Server {
         tasks.spawn(txn::run(node.clone()));
         tasks.spawn(replication::run(node.clone()));
         tasks.spawn(accept(sockets, node.clone(), server.connections.clone()));
-        node.meter.iter().for_each(Meter::set_ready);
+        node.meter.iter().for_each(Meter::set_joined);
         Ok(server)
     }
 

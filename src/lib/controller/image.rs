@@ -97,6 +97,11 @@ pub struct Partition {
 }
 
 impl Partition {
+    /// Whether a node has a replica that is not in sync. As in Kafka, one that a move brings is not missed.
+    pub fn misses(&self, id: BrokerId) -> bool {
+        self.replicas.contains(&id) && !self.isr.contains(&id) && !self.adding.contains(&id)
+    }
+
     /// Who is to lead in place of a last leader that holds nothing, while it does not yet.
     pub fn heir(&self) -> Option<BrokerId> {
         let gave_way = self.isr.is_empty() && self.left.first().is_some_and(|last| self.emptied.contains(last));

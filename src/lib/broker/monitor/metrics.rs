@@ -74,9 +74,7 @@ fn cluster(node: &Node, page: &mut Page) {
         // Others count what was given to them meanwhile.
         if partition.leader == Some(me) && !node.quorum.is_cut_off() {
             led += 1;
-            // As in Kafka, a replica that a move brings is not missed.
-            under_replicated +=
-                u32::from(partition.replicas.iter().any(|id| !partition.isr.contains(id) && !partition.adding.contains(id)));
+            under_replicated += u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
         }
     }
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();

@@ -18,7 +18,8 @@ use super::disk::DiskState;
 use super::dispatch::{Begun, Close, Later, Resume, SERVED};
 use super::node::Node;
 use super::strangers::{Stranger, Strangers};
-use crate::types::limits;
+use crate::controller::ClusterImage;
+use crate::types::{BrokerId, limits};
 
 /// How long a caller may take for its request, and for taking the answer.
 const CALL_MAX: Duration = Duration::from_secs(5);
@@ -34,7 +35,9 @@ pub struct Meter {
     /// Bytes of answers.
     sent: AtomicU64,
     /// Whether the node has begun to serve clients.
-    ready: AtomicBool,
+    has_joined: AtomicBool,
+    /// Whether it has been seen in sync since. Once is enough: a replica that falls behind later is no reason to send clients elsewhere.
+    has_caught_up: AtomicBool,
 }
 
 /// The requests of one API key.
@@ -57,12 +60,22 @@ pub struct Asked {
 impl Meter {
     /// Nothing was counted yet.
     pub fn new() -> Meter {
-        Meter { requests: SERVED.iter().map(|_| Requests::default()).collect(), sent: AtomicU64::new(0), ready: AtomicBool::new(false) }
+        let requests = SERVED.iter().map(|_| Requests::default()).collect();
+        Meter { requests, sent: AtomicU64::new(0), has_joined: AtomicBool::new(false), has_caught_up: AtomicBool::new(false) }
     }
 
     /// The node serves clients from now on.
-    pub fn set_ready(&self) {
-        self.ready.store(true, Ordering::Relaxed);
+    pub fn set_joined(&self) {
+        self.has_joined.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node is, or has been, in the ISR of each of its partitions that somebody leads; not counting those that a move brings.
+    fn has_caught_up(&self, image: &ClusterImage, me: BrokerId) -> bool {
+        let mut led = image.topics().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader.is_some());
+        if !self.has_caught_up.load(Ordering::Relaxed) && !led.any(|partition| partition.misses(me)) {
+            self.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        self.has_caught_up.load(Ordering::Relaxed)
     }
 
     /// So many bytes of answers leave.
@@ -180,17 +193,20 @@ async fn answer(mut stream: TcpStream, head: &[u8], node: Arc<Node>) -> std::io:
     stream.shutdown().await
 }
 
-/// Why clients had better ask another node now.
+/// Why clients had better ask another node now, or no other node should be stopped yet.
 fn unready(node: &Node) -> Option<&'static str> {
-    let began = node.meter.as_ref().is_some_and(|meter| meter.ready.load(Ordering::Relaxed));
+    let Some(meter) = node.meter.as_ref().filter(|meter| meter.has_joined.load(Ordering::Relaxed)) else {
+        return Some("the node has not joined its cluster yet");
+    };
     let image = node.metadata.image();
     match image.broker(node.id()) {
-        _ if !began => Some("the node has not joined its cluster yet"),
         _ if node.disk.state() == DiskState::Full => Some("the disk is full"),
         _ if node.disk.state() == DiskState::Unwritable => Some("the data folder cannot be written to"),
         _ if node.disk.state() == DiskState::Failing => Some("the disk failed"),
-        _ if node.quorum.is_cut_off() => Some("the node is cut off from the others"),
-        Some(broker) if broker.is_active() => None,
+        _ if node.quorum.is_cut_off() => Some("the node is cut off from the others, or cannot follow what they decide"),
+        Some(broker) if broker.is_active() => {
+            (!meter.has_caught_up(&image, node.id())).then_some("the node has not caught up with all its partitions yet")
+        }
         Some(_) | None => Some("the cluster does not count on the node: it is fenced or about to go"),
     }
 }
