@@ -566,7 +566,7 @@ fn a_quota_that_outlasts_the_timeout_is_not_taken_for_the_end() {
         for value in ["x".repeat(first_bytes), "y".repeat(1000)] {
             ok(&node, &["produce", topic, "-z", "none"], value.as_bytes());
         }
-        let output = klog(&node, &["consume", topic, "--timeout", "5s", "-X", &format!("client.id={topic}")], b"");
+        let output = klog(&node, &["consume", topic, "--timeout", "6s", "-X", &format!("client.id={topic}")], b"");
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && said.contains(&format!("{topic}-0 has more records")), "{output:?}");
         assert!(said.contains("a broker holds us to a quota"), "{output:?}");

@@ -147,7 +147,7 @@ impl Session {
             tokio::select! {
                 () = &mut answer => return,
                 () = tokio::time::sleep(SLOW_AFTER) => match self.client.throttled() {
-                    Duration::ZERO => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
+                    pauses if pauses < PAUSES_TOLD => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
                     pauses => tell_pauses(pauses, talk),
                 },
             }
@@ -158,7 +158,7 @@ impl Session {
 
 async fn tell_quota(client: Client, talk: Talk) {
     while client.throttled() < PAUSES_TOLD {
-        tokio::time::sleep(PAUSES_TOLD).await;
+        tokio::time::sleep(PAUSES_TOLD / 2).await;
     }
     tell_pauses(client.throttled(), talk);
 }
