@@ -5,14 +5,12 @@ use std::process::{Child, Stdio};
 
 use klog::cluster::{Begun, Cluster, Home};
 use klog::types::BrokerId;
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::cluster_local::{is_empty, roles};
 use crate::place::{Did, Place};
-use crate::raw::Raw;
 use crate::support::{LONG, ignores, until};
 use crate::terminal::Terminal;
 
@@ -228,15 +226,13 @@ fn what_comes_to_a_node_that_goes_is_moved_too() {
     assert_eq!(read(&place, "t"), "a\n");
 }
 
-/// The new node is known to the others and takes no records yet, for clients have made all the partitions that they may.
+/// The new node is known to the others and is never found ready, for it lets no client in.
 #[test]
 fn a_node_that_does_not_come_to_stay_is_forgotten() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
-    place.klog(&["quota", "set", "-q", "--user", "ANONYMOUS", "controller_mutation_rate=0.001"]).good();
-    let topic = RequestTopic { name: "t".into(), num_partitions: 2, replication_factor: 1, ..RequestTopic::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    Raw::connect(place.status()["brokers"].as_str().unwrap()).unwrap().call(7, &request);
+    place.words("config set --broker 1 max.connections.per.ip.overrides=127.0.0.1:100").good();
+    place.words("config set max.connections.per.ip.overrides=127.0.0.1:0").good();
     let followers = || {
         let quorum: Value = serde_json::from_str(&place.cluster("quorum --json").good().stdout).unwrap();
         quorum["observers"].as_array().unwrap().len()
