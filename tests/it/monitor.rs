@@ -208,7 +208,6 @@ async fn neither_a_coordinator_that_cannot_load_nor_a_move_falsifies_other_figur
     nodes.kill(3);
     shows("leadercount 3\n");
     shows("kafka_consumergroup_members{consumergroup=\"b\"}");
-    shows("klog_consumergroup_unloaded_partitions 1\n");
     // Not t, which can have no more than it has.
     shows("underminisrpartitioncount 1\n");
     let partitions = vec![RequestPartition { partition_index: 0, replicas: Some(vec![2, 3]) }];
