@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::wire::api::k22_init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use klog::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
 use klog::wire::api::k65_describe_transactions::{DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState};
 use klog::wire::codec::Records;
@@ -302,6 +302,19 @@ fn what_is_committed_while_another_is_aborted_is_not_called_aborted() {
     assert!(["nothing was open", "is being committed"].iter().any(|b| said == format!("a\taborted\nb\t{b}\n")), "{said}");
     drop(first_stdin);
     ended(first);
+}
+
+#[test]
+fn an_abort_that_does_not_come_to_its_end_says_what_it_needs() {
+    let watched = Watched::start();
+    ok(&watched.node, &["topic", "create", "t"], b"");
+    let (child, stdin) = writer(&watched.node, "t", "x");
+    let busy = InitProducerIdResponse { error_code: ErrorCode::ConcurrentTransactions.code(), ..Default::default() };
+    watched.answers::<InitProducerIdRequest>(busy);
+    let output = klog(&watched.node, &["txn", "abort", "x", "-y", "-X", "default.api.timeout.ms=5000"], b"");
+    drop(stdin);
+    ended(child);
+    fails(&output, 1, &["CONCURRENT_TRANSACTIONS", "needs all its partitions"]);
 }
 
 /// As while one of its partitions lacks replicas: readers still wait, and its records may yet appear.
