@@ -24,10 +24,20 @@ fn seeds() -> Range<u64> {
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
+// What takes a minute on a slow core stands in two halves.
 #[test]
-fn storms_break_no_promise() {
+fn storms_of_even_seeds_break_no_promise() {
+    check_storms(seeds().filter(|seed| seed % 2 == 0));
+}
+
+#[test]
+fn storms_of_odd_seeds_break_no_promise() {
+    check_storms(seeds().filter(|seed| seed % 2 == 1));
+}
+
+fn check_storms(seeds: impl Iterator<Item = u64>) {
     let (mut broken, mut acked, mut count) = (Vec::new(), 0, 0u32);
-    for seed in seeds() {
+    for seed in seeds {
         count += 1;
         match run(seed, None) {
             Ok(summary) => acked += summary.acked_count,
@@ -46,9 +56,18 @@ fn a_seed_repeats() {
 }
 
 #[test]
-fn every_planted_bug_is_found() {
+fn planted_bugs_of_one_half_are_found() {
+    check_planted(Bug::ALL.into_iter().step_by(2));
+}
+
+#[test]
+fn planted_bugs_of_the_other_half_are_found() {
+    check_planted(Bug::ALL.into_iter().skip(1).step_by(2));
+}
+
+fn check_planted(bugs: impl Iterator<Item = Bug>) {
     let mut missed = Vec::new();
-    for bug in Bug::ALL {
+    for bug in bugs {
         let seeds = if std::env::var("KLOG_SIM_SEEDS").is_ok() { seeds() } else { 0..FOUND_WITHIN };
         let found = seeds.into_iter().find_map(|seed| run(seed, Some(bug)).err().map(|what| (seed, what)));
         match found {
