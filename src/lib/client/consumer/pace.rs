@@ -20,7 +20,8 @@ pub(super) struct Pace {
 impl Pace {
     /// A round has ended. Gives when the next may begin, if that is not now.
     pub(super) fn next(&mut self, now: Instant, round_min: Duration) -> Option<Instant> {
-        let due = self.began.map(|began| began + round_min).filter(|due| now < *due);
+        // A caller that has cut its rest short owes nothing for that.
+        let due = self.began.map(|began| began.min(now) + round_min).filter(|due| now < *due);
         self.quick_count = if due.is_some() { self.quick_count.saturating_add(1) } else { 0 };
         let due = due.filter(|_| QUICK_MAX <= self.quick_count);
         self.began = due.or(Some(now));
@@ -50,5 +51,11 @@ mod tests {
         };
         let waits: Vec<u128> = [1; 10].into_iter().chain([50, 1]).map(&mut round).collect();
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 49, 49, 0, 0]);
+    }
+
+    #[test]
+    fn rests_that_were_cut_short_do_not_add_up() {
+        let (mut pace, now) = (Pace::default(), Instant::now());
+        assert_eq!((0..300).filter_map(|_| pace.next(now, ROUND_MIN)).max().map(|due| due - now), Some(ROUND_MIN));
     }
 }

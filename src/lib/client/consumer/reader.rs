@@ -207,9 +207,11 @@ impl Reader {
         let share_bytes = state.share_bytes;
         let answer_max = self.board.config.fetch_wait_max + SILENCE_MAX;
         let waits = share_bytes.is_none() || !state.partitions.values().any(|reading| reading.is_unheard);
-        // That the others had nothing says nothing of it.
+        // That the others had nothing says nothing of it, also where they are about to say so.
         if std::mem::take(&mut state.has_resumed) {
-            self.links.values_mut().filter(|link| link.failures == 0).for_each(|link| link.not_before = None);
+            for link in self.links.values_mut().filter(|link| link.failures == 0) {
+                (link.not_before, link.pace) = (None, Pace::default());
+            }
         }
         let (unreachable, is_given_by_id) = (state.unreachable.clone(), state.is_given_by_id);
         let patience = state.patience.map(|limit| if state.unreachable.is_some() { limit.min(GONE_MAX) } else { limit });

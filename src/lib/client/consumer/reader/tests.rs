@@ -70,6 +70,17 @@ fn what_nobody_wanted_to_read_is_not_given_up() {
     }
 }
 
+#[test]
+fn a_partition_that_is_resumed_while_a_fetch_is_under_way_is_asked_for_right_after_it() {
+    let (mut reader, broker, wanted) = asked();
+    for round in 0..100 {
+        reader.board.state().has_resumed = true;
+        reader.wanted(Instant::now(), &mut Instant::now());
+        reader.on_fetched(broker, wanted.clone(), Ok(FetchResponse::default()));
+        assert_eq!(reader.links[&broker].not_before, None, "round {round}");
+    }
+}
+
 /// A batch of one record.
 fn batch(at: i64) -> Vec<u8> {
     let mut batch = BatchBuilder::new(BatchOptions::default());
