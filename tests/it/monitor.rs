@@ -17,9 +17,13 @@ use crate::trio::{Nodes, id};
 
 /// Status and body of an answer.
 pub fn get(address: &str, path: &str) -> (u16, String) {
+    answer_to(address, &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nAccept: */*\r\n\r\n"))
+}
+
+fn answer_to(address: &str, request: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LONG)).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nAccept: */*\r\n\r\n").unwrap();
+    stream.write_all(request.as_bytes()).unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -29,6 +33,15 @@ pub fn get(address: &str, path: &str) -> (u16, String) {
 /// Where a node that was started with `--http` has its pages.
 pub fn http_address(node: &Node) -> String {
     node.ready_line().split("metrics http://").nth(1).and_then(|rest| rest.split('/').next()).unwrap().to_owned()
+}
+
+/// As health checks of containers without curl send them.
+#[test]
+fn requests_that_a_shell_has_written_are_answered() {
+    let node = Node::start_with(&["--http", "127.0.0.1:0"]);
+    for request in ["GET /healthz HTTP/1.0\n\n", "GET /healthz HTTP/1.1\r\nHost: x\r\n\n", "GET /healthz\n\r\n"] {
+        assert_eq!(answer_to(&http_address(&node), request), (200, "ok\n".to_owned()), "{request:?}");
+    }
 }
 
 #[test]

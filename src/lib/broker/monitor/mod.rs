@@ -152,7 +152,7 @@ pub async fn serve(listener: TcpListener, node: Arc<Node>) {
 async fn call(mut stream: TcpStream, stranger: Stranger, turns: Arc<Semaphore>, node: Arc<Node>) -> Option<()> {
     let mut head = Vec::new();
     let asked = async {
-        while !head.windows(4).any(|end| end == b"\r\n\r\n") {
+        while !is_whole(&head) {
             if limits::MONITOR_REQUEST_BYTES_MAX <= head.len() || stream.read_buf(&mut head).await.ok()? == 0 {
                 return None;
             }
@@ -163,9 +163,14 @@ async fn call(mut stream: TcpStream, stranger: Stranger, turns: Arc<Semaphore>, 
     answer(stream, &head, node).await.ok()
 }
 
+/// Whether the empty line has come that ends a request's head. A line may end in LF alone (RFC 9112 §2.2).
+fn is_whole(head: &[u8]) -> bool {
+    head.split_inclusive(|byte| *byte == b'\n').skip(1).any(|line| matches!(line, b"\r\n" | b"\n"))
+}
+
 /// Method and path.
 fn asked_by(head: &[u8]) -> (&[u8], &[u8]) {
-    let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
+    let line = head.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
     let mut words = line.split(|byte| *byte == b' ');
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     (method, target.split(|byte| *byte == b'?').next().unwrap_or_default())
