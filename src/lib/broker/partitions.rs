@@ -105,7 +105,7 @@ pub struct Partitions {
     notices: Arc<Notices>,
     faults: Arc<Faults>,
     headway: Arc<Headway>,
-    /// Whether the last change could not open all that it should have.
+    /// Whether the last change could not open all that it should have. Written under `changing`.
     lacks_some: AtomicBool,
     /// Held while the table changes: only one change at a time touches the disk.
     changing: Mutex<Seen>,
@@ -119,8 +119,6 @@ struct Seen {
     node: Option<BrokerConfig>,
     layers: (Settings, Settings),
     fixed: Settings,
-    /// Whether something could not be done then.
-    is_behind: bool,
     /// Whether the logs are closed: what comes now is for the next start.
     is_closed: bool,
 }
@@ -303,8 +301,7 @@ impl Partitions {
         let old = self.table();
         self.end_earlier_lives(&changed, &old);
         let (opened, outcome) = self.open_missing(&changed, &old, &seen, wanted.clock, noted);
-        seen.is_behind = outcome.is_err();
-        self.lacks_some.store(seen.is_behind, Ordering::Relaxed);
+        self.lacks_some.store(outcome.is_err(), Ordering::Relaxed);
         let gone = self.change_table(&mut seen, wanted, &changed, &opened, &old);
         let (table, tick) = (self.table(), wanted.clock.tick());
         let mut has_emptied = false;
@@ -365,7 +362,7 @@ impl Partitions {
     /// What differs from what was seen, which is what is wanted from here on.
     fn change_seen<'a>(&self, seen: &mut Seen, wanted: &Wanted<'a>) -> Vec<Changed<'a>> {
         let active = wanted.active();
-        let others = std::mem::take(&mut seen.is_behind) || seen.active != active;
+        let others = self.lacks_some() || seen.active != active;
         seen.active = active;
         let settings_moved = seen.node.is_none() || seen.layers.0 != *wanted.layers.node || seen.layers.1 != *wanted.layers.cluster;
         if settings_moved {
