@@ -193,4 +193,10 @@ fn nothing_is_promised_without_a_controller() {
     for verb in ["cluster elect --dry-run", "topic delete t --if-exists -y", "txn abort x -y", "cluster quorum", "cluster info"] {
         gives_up(&place, verb, &["no controller within 0.5 s", "a majority of the voters"]);
     }
+    for verb in ["topic create t", "quota set producer_byte_rate=1 --client-id c"] {
+        gives_up(&place, verb, &["klog cluster quorum"]);
+    }
+    // The node tries for a while to make the topic of the groups, before it says that there is no coordinator.
+    let deleted = || place.words("group delete g -y -X default.api.timeout.ms=3000").bad(1, &[]);
+    until("group delete names the quorum", LONG, || deleted().stderr.contains("klog cluster quorum").then_some(()));
 }

@@ -197,6 +197,9 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
             failed("unreachable").hint("look what became of it when the brokers answer again")
         }
+        ClientError::Unsure(reason) if let ClientError::Timeout { setting, .. } = **reason => failed("timeout").hint(format!(
+            "a change may wait for a controller (klog cluster quorum), or for replicas; -X {setting}=MS allows more time"
+        )),
         ClientError::Unsure(reason) => of_client(reason, message),
         ClientError::Closed(_) => failed("closed"),
     }
@@ -242,7 +245,8 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
 /// What to do about a broker's refusal, where that is known.
 fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
     const COORDINATOR: &str = "a coordinator needs its partition of __consumer_offsets or __transaction_state: with a leader, enough \
-                               replicas in sync (klog topic describe --health under-min-isr) and room on the disk";
+                               replicas in sync (klog topic describe --health under-min-isr) and room on the disk; only a controller \
+                               gives it a new leader (klog cluster quorum)";
     // Only some codes have one, and Kafka adds codes: the others speak for themselves.
     const HINTS: &[(ErrorCode, &str)] = &[
         (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),
