@@ -534,6 +534,19 @@ fn who_votes_is_known_after_an_add_that_was_interrupted() {
     assert_eq!(said.contains("both nodes vote"), voters_count() == 2, "{said}");
 }
 
+/// A signal may end the look at the topics, and the node stays all the same.
+#[test]
+fn a_node_that_was_added_is_named_before_the_topics_are_looked_at() {
+    let place = Place::with_nodes(2);
+    place.produce("t --create", "x");
+    place.words("consume t -g g -e").good();
+    let said = fs::File::create(place.path("said")).unwrap();
+    let ended = place.command(&["cluster", "add"]).stdout(said.try_clone().unwrap()).stderr(said).status().unwrap();
+    let said = fs::read_to_string(place.path("said")).unwrap();
+    assert!(ended.success(), "{said}");
+    assert!(said.split_once("3\t127.0.0.1:").is_some_and(|(_, later)| later.contains("has too few replicas")), "{said}");
+}
+
 fn noted_voters_count(place: &Place) -> usize {
     let state: Value = serde_json::from_slice(&fs::read(place.clusters().join("dev/cluster.json")).unwrap()).unwrap();
     state["nodes"].as_array().unwrap().iter().filter(|node| node["voter"] == true).count()

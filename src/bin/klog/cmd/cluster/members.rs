@@ -36,6 +36,12 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
             return Err(error);
         }
+        // The node stays from here on, also where a signal ends what follows.
+        let address = cluster.state().node(id).map_err(failure)?.address();
+        match talk.json {
+            true => talk.object(&json!({ "id": id.get(), "address": address }))?,
+            false => talk.line(format!("{id}\t{address}"))?,
+        }
         let narrow = async { Ok(cluster.state().narrow_topics().await) };
         for topic in interruptible_by(&mut ends, talk, "looking at the topics", narrow).await? {
             talk.warn(format!("{topic} has too few replicas to outlive a node: klog topic replicas {topic} -r 3 gives it more"));
@@ -44,14 +50,9 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 talk.warn(format!("after that, klog topic config set {topic} min.insync.replicas=2 has two nodes hold each commit"));
             }
         }
-        Ok((id, cluster.state().node(id).map_err(failure)?.address()))
+        Ok(())
     });
-    let (id, address) = added.map_err(|error| unless_kept(error, &home, "up -d"))?;
-    match talk.json {
-        true => talk.object(&json!({ "id": id.get(), "address": address }))?,
-        false => talk.line(format!("{id}\t{address}"))?,
-    }
-    Ok(())
+    added.map_err(|error| unless_kept(error, &home, "up -d"))
 }
 
 /// Takes a node out.
