@@ -214,6 +214,24 @@ fn what_the_environment_names_is_not_taken_for_another_cluster() {
     with("KLOG_CLUSTER", "test", "topic list").bad(1, &["no node of cluster 'test' runs"]);
 }
 
+#[test]
+fn settings_that_cost_records_are_told() {
+    let place = Place::new();
+    let file = place.path("a.yaml");
+    fs::write(&file, "nodes: [{id: 1, settings: {log.retention.bytes: 1000000}}]\n").unwrap();
+    for (words, told) in [
+        ("-n 1 --port auto --set log.retention.hours=1", None),
+        ("--set log.retention.ms=-1", None),
+        ("--set log.retention.minutes=1", None),
+        ("--unset log.retention.ms", Some("retention.ms=60000 (it was -1)")),
+        (&format!("-f {}", file.display()), Some("retention.bytes=1000000 (it was -1)")),
+        ("--set log.cleanup.policy=compact", Some("cleanup.policy=compact (it was delete)")),
+    ] {
+        let said = place.cluster(&format!("up -d {words}")).good().stderr;
+        assert_eq!(said.lines().find_map(|line| Some(line.split_once("that they have kept: ")?.1)), told, "{words}: {said}");
+    }
+}
+
 /// As by the file of `klog topic apply`.
 #[test]
 fn settings_that_a_file_takes_back_are_named() {

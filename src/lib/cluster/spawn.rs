@@ -94,20 +94,22 @@ fn arguments(state: &ClusterState, node: &NodeState) -> Vec<OsString> {
     words.extend(["--listen".into(), format!("fd:{CLIENTS}").into(), "--internal-listen".into(), format!("fd:{NODES}").into()]);
     words.extend(["--peers".into(), state.peers().into()]);
     words.extend(["--data".into(), node.data.as_os_str().to_owned()]);
-    for (key, value) in settings(state, node) {
+    for (key, value) in state.settings_of(node) {
         words.extend(["--set".into(), format!("{key}={value}").into()]);
     }
     words
 }
 
-/// The settings that a node is started with.
-pub fn settings(state: &ClusterState, node: &NodeState) -> BTreeMap<String, String> {
-    let mut settings: BTreeMap<String, String> = LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    // The node's own settings come last, so that they win.
-    settings.extend(state.settings.iter().chain(&node.settings).map(|(key, value)| (key.clone(), value.clone())));
-    // A command line shows them to everybody; a key store in PEM needs none.
-    settings.retain(|name, _| !config::start_key(name).is_some_and(Key::is_sensitive));
-    settings
+impl ClusterState {
+    /// The settings that a node is started with.
+    pub fn settings_of(&self, node: &NodeState) -> BTreeMap<String, String> {
+        let mut settings: BTreeMap<String, String> = LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        // The node's own settings come last, so that they win.
+        settings.extend(self.settings.iter().chain(&node.settings).map(|(key, value)| (key.clone(), value.clone())));
+        // A command line shows them to everybody; a key store in PEM needs none.
+        settings.retain(|name, _| !config::start_key(name).is_some_and(Key::is_sensitive));
+        settings
+    }
 }
 
 /// Ours, with the secret, the mark and the owner. A command line would show the secret to everybody.

@@ -9,7 +9,7 @@ use super::home::Home;
 use super::process::{Process, command_line};
 use super::recover::{self, log_of};
 use super::start::{self, Before, Undo};
-use super::{Cluster, ClusterError, ClusterState, NodeState, Readiness, State, Topic, settle, spawn};
+use super::{Cluster, ClusterError, ClusterState, NodeState, Readiness, State, Topic, settle};
 use crate::types::{BrokerId, Voting};
 
 /// The voters of a cluster: its first nodes, an odd number of them.
@@ -260,5 +260,5 @@ impl Plan {
 
 /// Whether a node runs with other settings than it would be started with now.
 fn is_outdated(state: &ClusterState, node: &NodeState) -> bool {
-    node.alive().is_some_and(|process| recover::settings_in(&command_line(process.pid)) != spawn::settings(state, node))
+    node.alive().is_some_and(|process| recover::settings_in(&command_line(process.pid)) != state.settings_of(node))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
-use klog::config::Scope;
+use klog::config::{Layers, Scope, Settings};
 use serde_json::{Value, json};
 
 use crate::flags::items;
@@ -84,6 +84,18 @@ pub fn lower_limits<'a>(
         let (target, source) = (entry.value.as_deref()?, value_in(sources, &entry.name)?);
         keeps_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))
     })
+}
+
+/// The settings by which topics keep less where their node starts with `after` in place of `before`, each in words with both values.
+pub fn lower_defaults(before: &Settings, after: &Settings) -> Vec<String> {
+    let none = Settings::new();
+    let lowered = klog::config::keys(Scope::Topic).filter_map(|key| {
+        let value = |fixed| Some(Layers { node: &none, cluster: &none, fixed }.own(key, &none)?.to_string());
+        let (was, is) = (value(before)?, value(after)?);
+        // Any of them may be compacted.
+        keeps_less("compact", key.name, &is, &was).then(|| format!("{}={is} (it was {was})", key.name))
+    });
+    lowered.collect()
 }
 
 /// Retention counts under any policy: it is what a topic goes by once that is changed.

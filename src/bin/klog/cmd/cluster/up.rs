@@ -1,6 +1,6 @@
 //! `klog cluster up`: a cluster that stays, in the background or as long as somebody looks at it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use klog::client::{Client, ClientConfig};
 use klog::cluster::{
-    self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, Plan, PortChoice, Readiness, Status, Up, Watch,
-    numbered,
+    self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, NodeState, Plan, PortChoice, Readiness, Status, Up,
+    Watch, numbered,
 };
 use klog::config::{self, ConfigError, Scope};
 use serde_json::json;
@@ -17,6 +17,7 @@ use serde_json::json;
 use super::run::{how, last_words};
 use super::{count, failure, interruptible_by, nodes, program, runtime, settings, status, tell_overruled, unless_kept};
 use crate::advice;
+use crate::cmd::settings::lower_defaults;
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent};
 use crate::flags::{text, texts};
@@ -36,7 +37,7 @@ const SAID_MAX: usize = 5;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let plan = plan(matches)?;
     tell_overruled(&plan, talk);
-    let dropped = dropped(&plan).join(", ");
+    let kept = plan.home.read().ok().flatten();
     let detach = matches.get_flag("detach");
     let has_lost_state = plan.home.exists() && plan.home.read().is_ok_and(|state| state.is_none());
     runtime()?.block_on(async {
@@ -56,10 +57,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if has_lost_state && matches!(up.came, Came::Started { .. }) {
             talk.warn(format!("the cluster had no state file: {}", crate::exit::cluster::SETTINGS_GO));
         }
-        if !dropped.is_empty() {
-            talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {dropped}"));
-        }
         let state = up.cluster.state().clone();
+        if let Some(kept) = &kept {
+            tell_dropped(kept, &plan, talk);
+            tell_lowered(kept, &state, talk);
+        }
         if let Came::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
             nodes::see_to_leaders(&state, ids, talk).await;
         }
@@ -113,9 +115,8 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
     })
 }
 
-/// The settings that were kept and are not in the file: one that was meant for `klog topic apply` reads as one with none.
-fn dropped(plan: &Plan) -> Vec<String> {
-    let Some(kept) = plan.home.read().ok().flatten().filter(|_| plan.anew) else { return Vec::new() };
+/// Names the settings that were kept and are not in the file: one that was meant for `klog topic apply` reads as one with none.
+fn tell_dropped(kept: &ClusterState, plan: &Plan, talk: Talk) {
     let is_dropped = |key: &&String| !plan.settings.contains_key(*key) && !plan.unset.contains(key);
     let mut dropped: Vec<String> = kept.settings.keys().filter(is_dropped).cloned().collect();
     for node in &kept.nodes {
@@ -124,7 +125,17 @@ fn dropped(plan: &Plan) -> Vec<String> {
             node.settings.keys().filter(|key| !stays(key) && !plan.unset.contains(key)).map(|key| format!("{key} of node {}", node.id())),
         );
     }
-    dropped
+    if plan.anew && !dropped.is_empty() {
+        talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {}", dropped.join(", ")));
+    }
+}
+
+/// Says where what was set, or taken back, can cost records.
+fn tell_lowered(kept: &ClusterState, state: &ClusterState, talk: Talk) {
+    let lowered_on = |node: &NodeState| Some(lower_defaults(&kept.settings_of(kept.node(node.id()).ok()?), &state.settings_of(node)));
+    for lowered in state.nodes.iter().filter_map(lowered_on).flatten().collect::<BTreeSet<_>>() {
+        talk.warn(format!("topics that go by their node's setting may delete records that they have kept: {lowered}"));
+    }
 }
 
 /// Keys whose values are taken back. One that klog does not know can only be a slip, unless the cluster has it from another klog.
