@@ -153,8 +153,8 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 fn settings(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String, Vec<ConfigEntry>> {
     let asked = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
     let admin = session.client.admin().within(TOLD_WITHIN);
-    let told = session.wait(together(asked.iter().map(|resource| admin.configs_of(resource.clone(), true))));
-    asked.into_iter().zip(told).filter_map(|(resource, entries)| Some((resource.name, entries.ok()?))).collect()
+    let told = session.wait(together(asked.iter().map(|resource| admin.configs_if_told(resource.clone(), true))));
+    asked.into_iter().zip(told).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect()
 }
 
 fn is_set_by(entry: &ConfigEntry, source: ConfigSource) -> bool {

@@ -44,7 +44,7 @@ impl Retention {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
         let ask = |(session, topic): Side<'_>| {
             let admin = session.client.admin().within(ASK_MAX);
-            kept_ms(&session.wait(admin.topic_configs(topic.as_str())).ok()?)
+            kept_ms(&session.wait(admin.configs_if_told(ConfigResource::topic(topic.as_str()), false))?)
         };
         let key = from.unwrap_or(to).1;
         let is_known = self.0.contains_key(key);

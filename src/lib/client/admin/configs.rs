@@ -189,6 +189,11 @@ impl Admin {
         self.describe_resource(&resource, documentation).await?.1
     }
 
+    /// The same for who can do without them: `None` where they are refused, or not told in time (see [`Admin::within`]).
+    pub async fn configs_if_told(&self, resource: ConfigResource, documentation: bool) -> Option<Vec<ConfigEntry>> {
+        tokio::time::timeout(self.patience, self.configs_of(resource, documentation)).await.ok()?.ok()
+    }
+
     /// All settings of a topic, in order of name, without their documentation.
     pub async fn topic_configs(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
         self.configs_of(ConfigResource::topic(topic), false).await
