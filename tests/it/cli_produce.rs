@@ -14,6 +14,7 @@ use nix::unistd::Pid;
 use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::cli_txn::{ended, writer_of};
+use crate::monitor::{get, http_address};
 use crate::place::Place;
 use crate::support::{LONG, Node, until};
 
@@ -529,4 +530,42 @@ fn a_run_that_cannot_go_on_says_what_it_has_stored() {
     until("it ends", LONG, || stdin.write_all(b"b\n").err().map(drop).or_else(|| child.try_wait().unwrap().map(drop)));
     let (code, stderr) = ended(child);
     assert!(code == Some(1) && stderr.contains("on is stored") && stderr.contains("1 record, "), "{stderr}");
+}
+
+/// Has 8 MB written to a topic whose batches may have a tenth of the usual size, and waits until all of it is there.
+fn fill_a_topic_with_a_low_limit(node: &Node, more: &[&str]) {
+    let input: String = (0..2000).map(|number| format!("{number:4000}\n")).collect();
+    ok(node, &["topic", "create", "t", "-c", "max.message.bytes=50000", "-c", "compression.type=uncompressed"], b"");
+    ok(node, &[&["produce", "t", "-X", "linger.ms=1000", "-X", "buffer.memory=600000"], more].concat(), input.as_bytes());
+    until("all is there", LONG / 2, || (ok(node, &["consume", "t", "-e"], b"") == input.as_bytes()).then_some(()));
+}
+
+#[test]
+fn batches_that_nobody_answers_fit_their_topic() {
+    fill_a_topic_with_a_low_limit(&Node::start(), &["--acks", "0"]);
+}
+
+#[test]
+fn batches_that_nobody_answers_are_small_where_the_limit_is_not_told() {
+    let node = Node::start_with(&["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"]);
+    for operation in ["create", "write", "read"] {
+        ok(&node, &["acl", "add", operation, "--user", "ANONYMOUS", "--topic", "t"], b"");
+    }
+    fill_a_topic_with_a_low_limit(&node, &["--acks", "0"]);
+    assert!(!klog(&node, &["topic", "config", "get", "t"], b"").status.success());
+}
+
+#[test]
+fn batches_are_made_smaller_once_one_was_too_large() {
+    // What packs well is not to go on record by record: there are 2000.
+    for (codec, figure, most) in [
+        ("none", "kafka_server_brokertopicmetrics_bytesin_total ", 20_000_000),
+        ("zstd", "klog_request_duration_seconds_count{request=\"Produce\"} ", 1500),
+    ] {
+        let node = Node::start_with(&["--http", "127.0.0.1:0"]);
+        fill_a_topic_with_a_low_limit(&node, &["-z", codec]);
+        let (_, page) = get(&http_address(&node), "/metrics");
+        let counted: u64 = page.lines().find_map(|line| line.strip_prefix(figure)).unwrap().parse().unwrap();
+        assert!(counted < most, "{codec}: {figure}{counted}");
+    }
 }

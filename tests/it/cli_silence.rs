@@ -6,14 +6,15 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use klog::wire::api::Request;
 use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::wire::api::{ApiKey, Request};
 use klog::wire::error::ErrorCode;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::between::Watched;
 use crate::place::{Did, Place};
 use crate::raw::Raw;
 use crate::replication::write;
@@ -297,4 +298,16 @@ fn append_during(to: &mut Raw, meanwhile: impl FnOnce()) -> ErrorCode {
     meanwhile();
     let (_, response) = to.read::<ProduceRequest>(9).unwrap().unwrap();
     ErrorCode::from(response.responses[0].partition_responses[0].error_code)
+}
+
+#[test]
+fn settings_that_a_verb_can_do_without_are_not_waited_for() {
+    for words in ["config set log.retention.ms=1000000", "produce t --timestamp 5", "produce t --acks 0"] {
+        let watched = Watched::start();
+        let _held = watched.holds(ApiKey::DescribeConfigs);
+        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(words.split(' ')).args(["-b", &watched.address, "-X", "request.timeout.ms=60000"]);
+        command.write_stdin("x\n").timeout(SOON).assert().success();
+        assert!(watched.is_over(), "{words}");
+    }
 }

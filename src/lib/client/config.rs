@@ -113,7 +113,7 @@ pub struct ProducerConfig {
     pub gzip_level: Option<i32>,
     /// `compression.zstd.level`, likewise.
     pub zstd_level: Option<i32>,
-    /// `batch.size`: bytes of records that close a batch. Here 512 KiB.
+    /// `batch.size`: bytes of records that close a batch. Here 512 KiB; less for a topic that does not take so much.
     pub batch_bytes: usize,
     /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, and up to 100 while hundreds of partitions
     /// are written at once, but a record that comes after a pause is sent at once. At most half of `delivery_timeout` counts.

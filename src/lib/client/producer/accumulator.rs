@@ -66,6 +66,8 @@ struct Partitions {
     count: usize,
     /// The numbers of those with a leader, or of all where none has one.
     led: Vec<usize>,
+    /// See [`Topic::limit_batches`].
+    batch_bytes_max: Option<usize>,
 }
 
 /// What writers and the sender share.
@@ -104,6 +106,8 @@ pub(super) struct Pen {
     pub(super) now: Now,
     /// See [`TopicWriter::pack_as`](super::TopicWriter::pack_as).
     pub(super) compression: Compression,
+    /// See [`Topic::limit_batches`].
+    pub(super) batch_bytes_max: Option<usize>,
 }
 
 /// The time that records without one get. Reading the clock for each would cost as much as storing it, so one reading does for some
@@ -172,6 +176,20 @@ impl Topic {
             self.version.fetch_add(1, Ordering::Release);
         }
         all_led
+    }
+
+    /// Batches that are begun from now on are full at so many bytes, or sooner, whatever `batch.size` allows.
+    pub(super) fn limit_batches(&self, bytes_max: usize) {
+        let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
+        if partitions.batch_bytes_max.is_none_or(|known| bytes_max < known) {
+            partitions.batch_bytes_max = Some(bytes_max);
+            self.version.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    /// That limit, where there is one.
+    pub(super) fn batch_bytes_max(&self) -> Option<usize> {
+        self.partitions.read().unwrap_or_else(PoisonError::into_inner).batch_bytes_max
     }
 
     /// The queue of each partition, and the numbers of those among which a record goes that may go anywhere.
@@ -275,7 +293,9 @@ impl Accumulator {
         pen.now = Now::default();
         let timestamp = record.timestamp.map_or_else(|| pen.now.read(), |at| at.0);
         let buffer = lock(&self.spare).pop().unwrap_or_default();
-        let mut builder = BatchBuilder::with_buffer(self.options(pen.compression), buffer);
+        let mut options = self.options(pen.compression);
+        options.bytes_max = options.bytes_max.min(pen.batch_bytes_max.unwrap_or(usize::MAX));
+        let mut builder = BatchBuilder::with_buffer(options, buffer);
         if builder.append(timestamp, record.key, record.value, record.headers).is_err() {
             self.discharge(charged);
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });

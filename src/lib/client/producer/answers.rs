@@ -83,7 +83,13 @@ impl Sender {
             }
             // It was stored before, too long ago for the broker to know where.
             ErrorCode::DuplicateSequenceNumber => self.stored(tp, batch, Stored { base_offset: None, append_time: None }),
-            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if 1 < batch.records_count => self.halve(tp, batch, was_unsure),
+            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if 1 < batch.records_count => {
+                // Or each batch to come would travel once for every halving.
+                if let Some(topic) = lock(&self.accumulator.topics).get(&tp.topic) {
+                    topic.limit_batches(batch.unpacked_bytes_len / 2);
+                }
+                self.halve(tp, batch, was_unsure);
+            }
             ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp if can_drop(&batch, &answer) => match self.after_failure {
                 AfterFailure::GoOn if !was_unsure => self.drop_refused(tp, batch, &answer),
                 // Until the first refused record travels alone, and all before it are stored. Halves keep their sequences.

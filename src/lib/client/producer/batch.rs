@@ -24,6 +24,8 @@ pub(super) struct Identity {
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) bytes: Bytes,
+    /// Its length before compression.
+    pub(super) unpacked_bytes_len: usize,
     pub(super) records_count: i32,
     pub(super) tags: Vec<(u64, u32)>,
     pub(super) waiters: Vec<Waiter>,
@@ -45,7 +47,7 @@ pub(super) struct Batch {
 impl Batch {
     pub(super) fn seal(open: OpenBatch, identity: Option<Identity>, sequence: Sequence) -> Batch {
         let OpenBatch { mut builder, tags, waiters, opened, charged } = open;
-        let records_count = builder.records_count();
+        let (unpacked_bytes_len, records_count) = (builder.bytes_len(), builder.records_count());
         if identity.is_some_and(|identity| identity.transactional) {
             builder.set_attributes(Attributes::default().transactional());
         }
@@ -53,6 +55,7 @@ impl Batch {
         let bytes = Bytes::from(builder.finish());
         Batch {
             bytes,
+            unpacked_bytes_len,
             records_count,
             tags,
             waiters,

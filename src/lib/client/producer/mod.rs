@@ -20,13 +20,18 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::error::partitions_text;
-use super::{Client, ClientError, CommittedOffset, GroupMetadata, lock};
+use super::{Acks, Client, ClientError, CommittedOffset, ConfigResource, GroupMetadata, lock};
 use crate::types::{Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
 use partitioner::Chooser;
 use sender::{AfterFailure, Sender};
 use transaction::Transactions;
+
+/// How long a producer without acks waits to hear how large a topic's batches may be.
+const LIMIT_TOLD_WITHIN: Duration = Duration::from_secs(2);
+/// How large it makes them where it is not told: the `batch.size` of Kafka's own producer.
+const UNTOLD_BATCH_BYTES: usize = 16 << 10;
 
 /// A record to store. Everything is borrowed: the bytes are copied once, into the batch that will travel.
 #[derive(Clone, Copy, Debug, Default)]
@@ -181,9 +186,14 @@ impl Producer {
     /// A writer for a topic, which must exist or be made by the cluster itself (`allow.auto.create.topics`).
     pub async fn topic(&self, topic: &TopicName) -> Result<TopicWriter, ClientError> {
         let known = self.client.topic(topic, self.client.config().allow_auto_create).await?;
+        let needs_limit = self.accumulator.config.acks == Acks::None && !lock(&self.accumulator.topics).contains_key(topic);
+        let limit = if needs_limit { Some(self.topic_batch_bytes(topic).await) } else { None };
         let cluster = self.client.cluster();
         let mut topics = lock(&self.accumulator.topics);
         let shared = topics.entry(topic.clone()).or_insert_with(|| Arc::new(Topic::new(topic.clone())));
+        if let Some(limit) = limit {
+            shared.limit_batches(limit);
+        }
         let all_led = shared.learn(&known, &cluster);
         self.accumulator.leaderless.fetch_or(!all_led, Ordering::AcqRel);
         let config = &self.accumulator.config;
@@ -196,9 +206,17 @@ impl Producer {
             led,
             version,
             chooser: Chooser::new(config.partitioner, seed(), config.batch_bytes),
-            pen: Pen::default(),
+            pen: Pen { batch_bytes_max: shared.batch_bytes_max(), ..Pen::default() },
             lingers: config.linger.is_some_and(|linger| Duration::from_millis(5) < linger),
         })
+    }
+
+    /// Without acks nobody says that a batch was too large, and all its records are lost. Half of the topic's limit leaves room for what
+    /// grows when it is packed, here or by the broker.
+    async fn topic_batch_bytes(&self, topic: &TopicName) -> usize {
+        let told = self.client.admin().within(LIMIT_TOLD_WITHIN).configs_if_told(ConfigResource::topic(topic.as_str()), false).await;
+        let limits = told.into_iter().flatten().filter(|entry| matches!(entry.name.as_str(), "max.message.bytes" | "segment.bytes"));
+        limits.filter_map(|entry| entry.value?.parse::<usize>().ok()).min().map_or(UNTOLD_BATCH_BYTES, |limit| limit / 2)
     }
 
     /// Waits until there is as much room as [`PushError::Full`] says.
@@ -352,6 +370,7 @@ impl TopicWriter {
         if self.version != self.topic.version.load(Ordering::Relaxed) {
             self.version = self.topic.version.load(Ordering::Acquire);
             (self.queues, self.led) = self.topic.partitions();
+            self.pen.batch_bytes_max = self.topic.batch_bytes_max();
         }
         let number = match record.partition {
             Some(partition) => partition.get() as usize,
