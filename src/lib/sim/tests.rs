@@ -10,6 +10,8 @@ use super::world::{Summary, World};
 const SMOKE: Range<u64> = 0..200;
 /// Within how many seeds a planted bug must be found.
 const FOUND_WITHIN: u64 = 300;
+/// The seed that has shown the rarest of them. It is tried first, which saves time for as long as it does.
+const RARE_SEED: u64 = 139;
 
 fn run(seed: u64, bug: Option<Bug>) -> Result<Summary, String> {
     catch_unwind(AssertUnwindSafe(|| World::new(seed, bug).run())).unwrap_or_else(|panic| {
@@ -24,20 +26,30 @@ fn seeds() -> Range<u64> {
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
-// What takes a minute on a slow core stands in two halves.
 #[test]
-fn storms_of_even_seeds_break_no_promise() {
-    check_storms(seeds().filter(|seed| seed % 2 == 0));
+fn storms_break_no_promise_1_of_4() {
+    check_storms(0);
 }
 
 #[test]
-fn storms_of_odd_seeds_break_no_promise() {
-    check_storms(seeds().filter(|seed| seed % 2 == 1));
+fn storms_break_no_promise_2_of_4() {
+    check_storms(1);
 }
 
-fn check_storms(seeds: impl Iterator<Item = u64>) {
+#[test]
+fn storms_break_no_promise_3_of_4() {
+    check_storms(2);
+}
+
+#[test]
+fn storms_break_no_promise_4_of_4() {
+    check_storms(3);
+}
+
+/// Runs every fourth seed: all of them take more than a minute on a slow core.
+fn check_storms(first: usize) {
     let (mut broken, mut acked, mut count) = (Vec::new(), 0, 0u32);
-    for seed in seeds {
+    for seed in seeds().skip(first).step_by(4) {
         count += 1;
         match run(seed, None) {
             Ok(summary) => acked += summary.acked_count,
@@ -56,20 +68,12 @@ fn a_seed_repeats() {
 }
 
 #[test]
-fn planted_bugs_of_one_half_are_found() {
-    check_planted(Bug::ALL.into_iter().step_by(2));
-}
-
-#[test]
-fn planted_bugs_of_the_other_half_are_found() {
-    check_planted(Bug::ALL.into_iter().skip(1).step_by(2));
-}
-
-fn check_planted(bugs: impl Iterator<Item = Bug>) {
+fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
-    for bug in bugs {
+    for bug in Bug::ALL {
         let seeds = if std::env::var("KLOG_SIM_SEEDS").is_ok() { seeds() } else { 0..FOUND_WITHIN };
-        let found = seeds.into_iter().find_map(|seed| run(seed, Some(bug)).err().map(|what| (seed, what)));
+        let likely = (matches!(bug, Bug::CleanClaimed) && seeds.contains(&RARE_SEED)).then_some(RARE_SEED);
+        let found = likely.into_iter().chain(seeds).find_map(|seed| run(seed, Some(bug)).err().map(|what| (seed, what)));
         match found {
             Some((seed, what)) => eprintln!("{bug:?}: seed {seed} {}", what.lines().next().unwrap_or_default()),
             None => missed.push(bug),
