@@ -540,32 +540,44 @@ fn fill_a_topic_with_a_low_limit(node: &Node, more: &[&str]) {
     until("all is there", LONG / 2, || (ok(node, &["consume", "t", "-e"], b"") == input.as_bytes()).then_some(()));
 }
 
+const PRODUCE_REQUESTS: &str = "klog_request_duration_seconds_count{request=\"Produce\"} ";
+/// What those 8 MB take in batches of 16 KiB, less the last one, which may not be counted yet.
+const SMALL_REQUESTS_MIN: u64 = 499;
+
+fn counted(node: &Node, figure: &str) -> u64 {
+    get(&http_address(node), "/metrics").1.lines().find_map(|line| line.strip_prefix(figure)).unwrap().parse().unwrap()
+}
+
 #[test]
 fn batches_that_nobody_answers_fit_their_topic() {
-    fill_a_topic_with_a_low_limit(&Node::start(), &["--acks", "0"]);
+    // On a machine that stands still the limit is told too late.
+    until("they go by the limit that is told", LONG / 2, || {
+        let node = Node::start_with(&["--http", "127.0.0.1:0"]);
+        fill_a_topic_with_a_low_limit(&node, &["--acks", "0"]);
+        (counted(&node, PRODUCE_REQUESTS) < SMALL_REQUESTS_MIN).then_some(())
+    });
 }
 
 #[test]
 fn batches_that_nobody_answers_are_small_where_the_limit_is_not_told() {
-    let node = Node::start_with(&["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"]);
+    let (authorizer, open) = ("authorizer.class.name=StandardAuthorizer", "allow.everyone.if.no.acl.found=true");
+    let node = Node::start_with(&["--set", authorizer, "--set", open, "--http", "127.0.0.1:0"]);
     for operation in ["create", "write", "read"] {
         ok(&node, &["acl", "add", operation, "--user", "ANONYMOUS", "--topic", "t"], b"");
     }
     fill_a_topic_with_a_low_limit(&node, &["--acks", "0"]);
     assert!(!klog(&node, &["topic", "config", "get", "t"], b"").status.success());
+    assert!(SMALL_REQUESTS_MIN <= counted(&node, PRODUCE_REQUESTS));
 }
 
 #[test]
 fn batches_are_made_smaller_once_one_was_too_large() {
     // What packs well is not to go on record by record: there are 2000.
-    for (codec, figure, most) in [
-        ("none", "kafka_server_brokertopicmetrics_bytesin_total ", 20_000_000),
-        ("zstd", "klog_request_duration_seconds_count{request=\"Produce\"} ", 1500),
-    ] {
+    for (codec, figure, most) in [("none", "kafka_server_brokertopicmetrics_bytesin_total ", 20_000_000), ("zstd", PRODUCE_REQUESTS, 1500)]
+    {
         let node = Node::start_with(&["--http", "127.0.0.1:0"]);
         fill_a_topic_with_a_low_limit(&node, &["-z", codec]);
-        let (_, page) = get(&http_address(&node), "/metrics");
-        let counted: u64 = page.lines().find_map(|line| line.strip_prefix(figure)).unwrap().parse().unwrap();
+        let counted = counted(&node, figure);
         assert!(counted < most, "{codec}: {figure}{counted}");
     }
 }
