@@ -302,7 +302,9 @@ fn append_during(to: &mut Raw, meanwhile: impl FnOnce()) -> ErrorCode {
 
 #[test]
 fn settings_that_a_verb_can_do_without_are_not_waited_for() {
-    for words in ["config set log.retention.ms=1000000", "produce t --timestamp 5", "produce t --acks 0"] {
+    for words in
+        ["config set log.retention.ms=1000000", "produce t --timestamp 5", "produce t --acks 0", "topic create t -c retention.ms=1000"]
+    {
         let watched = Watched::start();
         let _held = watched.holds(ApiKey::DescribeConfigs);
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));

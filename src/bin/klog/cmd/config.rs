@@ -1,22 +1,18 @@
 //! `klog config`: the settings of brokers, one by one and for all of them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, together};
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::settings::{config_json, for_topics, keeps_less, set_by, source_of, tell_remarks, value_of};
+use super::settings::{TOLD_WITHIN, config_json, for_topics, keeps_less, set_by, source_of, tell_remarks, value_of};
 use crate::exit::Failure;
 use crate::flags::{number, setting, texts};
 use crate::output::Talk;
 use crate::report::{Report, or_dash};
 use crate::session::Session;
-
-/// How long a change waits for brokers to say what they have before it: one may hang, and be the reason for the change.
-const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Shows settings of every broker, or of one.
 pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

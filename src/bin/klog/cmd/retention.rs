@@ -2,17 +2,13 @@
 //! out.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use klog::client::{ConfigEntry, ConfigResource};
 use klog::types::{TopicName, WallMs};
 
-use super::settings::value_in;
+use super::settings::{TOLD_WITHIN, value_in};
 use crate::session::Session;
 use crate::text::time::{now_ms, show_time};
-
-/// How long records wait for an answer that only a warning depends on.
-const ASK_MAX: Duration = Duration::from_secs(3);
 
 /// A topic in its cluster.
 pub type Side<'a> = (&'a Session, &'a TopicName);
@@ -43,7 +39,7 @@ impl Retention {
     pub fn check(&mut self, from: Option<Side<'_>>, to: Side<'_>, oldest: WallMs) -> Option<String> {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
         let ask = |(session, topic): Side<'_>| {
-            let admin = session.client.admin().within(ASK_MAX);
+            let admin = session.client.admin().within(TOLD_WITHIN);
             kept_ms(&session.wait(admin.configs_if_told(ConfigResource::topic(topic.as_str()), false))?)
         };
         let key = from.unwrap_or(to).1;

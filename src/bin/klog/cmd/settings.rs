@@ -1,6 +1,7 @@
 //! Settings of topics and brokers, for every verb that shows, compares or changes them: their words, and which changes cost records.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 use klog::config::{Layers, Scope, Settings};
@@ -11,6 +12,8 @@ use crate::output::Talk;
 use crate::report::or_dash;
 use crate::session::Session;
 
+/// How long settings are waited for that only a warning depends on: a broker may hang, and be the reason for a change.
+pub const TOLD_WITHIN: Duration = Duration::from_secs(3);
 /// The settings by which a topic deletes records.
 const DELETING: [&str; 3] = [POLICY, "retention.bytes", "retention.ms"];
 /// For how long a compacted topic keeps what is outdated.
@@ -136,7 +139,7 @@ pub fn tell_remarks<'a>(described: &[ConfigEntry], talk: Talk, set: impl IntoIte
 pub fn tell_remarks_of<'a>(session: &Session, topic: &str, talk: Talk, set: impl IntoIterator<Item = (&'a str, &'a str)>) {
     let mut set = set.into_iter().peekable();
     if set.peek().is_some() {
-        let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
+        let described = session.wait(session.client.admin().within(TOLD_WITHIN).configs_if_told(ConfigResource::topic(topic), true));
         tell_remarks(&described.unwrap_or_default(), talk, set);
     }
 }
