@@ -68,9 +68,9 @@ pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 pub const COORDINATOR_BATCH_BYTES_MAX: usize = FETCH_BYTES_MAX / 4;
 /// How many tombstones a group coordinator writes in one batch.
 pub const TOMBSTONES_PER_APPEND_MAX: usize = 1_000;
-/// The first of the steps in which a producer's batch is charged to `buffer.memory`, in bytes. They grow with the batch.
-pub const PRODUCER_CHARGE_STEP_MIN: usize = 1 << 10;
-/// The largest of them, in bytes.
+/// Batches in a producer's buffer, about: each takes memory beside its records, so none is charged less than such a part of `buffer.memory`.
+pub const PRODUCER_BATCHES_MAX: usize = 1 << 16;
+/// The largest of the steps in which a batch is charged, in bytes. They grow with the batch.
 pub const PRODUCER_CHARGE_STEP_MAX: usize = 16 << 10;
 /// Buffers of finished batches that a producer keeps for others.
 pub const PRODUCER_BUFFERS_KEPT: usize = 16;

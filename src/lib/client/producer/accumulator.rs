@@ -315,7 +315,8 @@ impl Accumulator {
 
     /// Charges up to `wanted` bytes and a step more. The first batch of all may be larger than the whole buffer.
     fn charge(&self, charged: &mut usize, wanted: usize, opening: bool) -> Result<(), PushError> {
-        let step = (wanted + wanted.clamp(limits::PRODUCER_CHARGE_STEP_MIN, limits::PRODUCER_CHARGE_STEP_MAX)).saturating_sub(*charged);
+        let ahead = wanted.max(self.config.buffer_bytes / limits::PRODUCER_BATCHES_MAX).min(limits::PRODUCER_CHARGE_STEP_MAX);
+        let step = (wanted + ahead).saturating_sub(*charged);
         let before = self.charged.fetch_add(step, Ordering::AcqRel);
         let only_one = opening && before == 0;
         if self.config.buffer_bytes < before + step && !only_one {
@@ -527,10 +528,13 @@ mod tests {
 
     #[test]
     fn a_short_record_for_each_of_many_partitions_does_not_fill_the_buffer() {
-        let (accumulator, topic) = (Arc::new(Accumulator::new(ProducerConfig::default())), TopicName::new("t").expect("a name"));
-        for partition in (0..20_000).filter_map(PartitionIndex::new) {
-            let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
-            accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
+        let topic = TopicName::new("t").expect("a name");
+        for (buffer_bytes, partitions_count) in [(ProducerConfig::default().buffer_bytes, 20_000), (100_000, 1000)] {
+            let accumulator = Arc::new(Accumulator::new(ProducerConfig { buffer_bytes, ..ProducerConfig::default() }));
+            for partition in (0..partitions_count).filter_map(PartitionIndex::new) {
+                let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
+                accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
+            }
         }
     }
 
