@@ -12,7 +12,7 @@ use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate_
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
-    ProduceRequest, ProduceResponse, RequestPartitionData, ResponseCurrentLeader, ResponseNodeEndpoint, ResponsePartitionResponse,
+    ProduceRequest, ProduceResponse, RequestTopicData, ResponseCurrentLeader, ResponseNodeEndpoint, ResponsePartitionResponse,
     ResponseRecordError, ResponseTopic, ZSTD_VERSION,
 };
 use crate::wire::error::ErrorCode;
@@ -100,7 +100,7 @@ pub fn begin(cx: &Arc<Context>, version: i16, request: ProduceRequest, turn: &mu
     turn.is_unanswered = terms.is_some_and(|terms| terms.acks == Acks::None);
     let txn_denied = request.transactional_id.as_deref().and_then(|id| cx.may(AclOperation::Write, On::Transaction(id)).err());
     let mut progress = Progress { transactional_id: request.transactional_id, ..Progress::default() };
-    for (name, topic_id, partitions) in by_topic(request.topic_data, version) {
+    for RequestTopicData { name, topic_id, partition_data: partitions } in by_topic(request.topic_data, version) {
         let table = cx.node.partitions.table();
         let topic = if TOPIC_ID_VERSION <= version { table.topic_by_id(topic_id) } else { table.topic(&name) };
         // An id that is unknown belongs to nothing that one could have rights on.
@@ -196,27 +196,23 @@ impl Progress {
     }
 }
 
-/// A topic's share of a request: its name, its id, and what is for its partitions.
-type Share = (String, TopicId, Vec<RequestPartitionData>);
-
 /// The request by topic, in its order. Like in Kafka, the last batch for a partition takes the place of earlier ones.
-fn by_topic(topics: Vec<crate::wire::api::k00_produce::RequestTopicData>, version: i16) -> Vec<Share> {
-    if let [topic] = &topics[..]
-        && topic.partition_data.len() <= 1
-    {
-        return topics.into_iter().map(|topic| (topic.name, topic.topic_id, topic.partition_data)).collect();
+fn by_topic(topics: Vec<RequestTopicData>, version: i16) -> Vec<RequestTopicData> {
+    let rises = |topic: &RequestTopicData| topic.partition_data.is_sorted_by(|one, next| one.index < next.index);
+    if matches!(&topics[..], [only] if rises(only)) {
+        return topics;
     }
-    let mut shares: Vec<Share> = Vec::new();
+    let mut shares: Vec<RequestTopicData> = Vec::new();
     let mut places = BTreeMap::new();
     let mut seen: BTreeMap<(usize, i32), usize> = BTreeMap::new();
-    for topic in topics {
-        let key = if TOPIC_ID_VERSION <= version { (String::new(), topic.topic_id) } else { (topic.name.clone(), TopicId::ZERO) };
+    for RequestTopicData { name, topic_id, partition_data } in topics {
+        let key = if TOPIC_ID_VERSION <= version { (String::new(), topic_id) } else { (name.clone(), TopicId::ZERO) };
         let place = *places.entry(key).or_insert_with(|| {
-            shares.push((topic.name.clone(), topic.topic_id, Vec::new()));
+            shares.push(RequestTopicData { name, topic_id, partition_data: Vec::new() });
             shares.len() - 1
         });
-        let Some((_, _, partitions)) = shares.get_mut(place) else { continue };
-        for data in topic.partition_data {
+        let Some(RequestTopicData { partition_data: partitions, .. }) = shares.get_mut(place) else { continue };
+        for data in partition_data {
             match seen.get(&(place, data.index)).and_then(|at| partitions.get_mut(*at)) {
                 Some(earlier) => *earlier = data,
                 None => {
