@@ -8,8 +8,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, FutureExt as _};
 use nix::sys::socket::{Backlog, listen};
 use tokio::net::{TcpListener, lookup_host};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::client::peer::Secret;
@@ -222,11 +224,16 @@ impl Server {
     /// Needs a tokio runtime around it; dropping the future ends the node. A node has the allocator give free memory back now and then, that
     /// of the whole process; limits and signals are left to the program.
     pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
-        Server::start_watched(config, |_| ()).await
+        Server::start_watched(config, oneshot::channel().0).await
     }
 
     /// The same; `opened` gets the node before that waits for the others, to hear its notices meanwhile.
-    pub async fn start_watched(mut config: ServerConfig, opened: impl FnOnce(&Arc<Node>)) -> Result<Server, StartError> {
+    pub fn start_watched(config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> BoxFuture<'static, Result<Server, StartError>> {
+        // An `async fn` is compiled where it is awaited, and with this one all tasks of a node would be, once more.
+        Server::open(config, opened).boxed()
+    }
+
+    async fn open(mut config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> Result<Server, StartError> {
         let mut own = Vec::new();
         config.check_listeners()?;
         let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
@@ -259,19 +266,20 @@ impl Server {
         let opening = tokio::task::spawn_blocking(move || Node::open(config, for_nodes));
         let (node, parts) = opening.await.expect("opening returns its errors and is not cancelled")?;
         let node = Arc::new(node);
-        opened(&node);
+        // Nobody has to listen.
+        let _ = opened.send(Arc::clone(&node));
         let queue = quorum::start(&node, parts).map_err(no_thread)?;
         let http_address = http.as_ref().map(|(_, address)| *address);
         let mut server = Server { node, addresses, http_address, connections: Arc::default(), tasks: JoinSet::new(), _waker };
         let (node, tasks) = (server.node.clone(), &mut server.tasks);
         if let Some((listener, _)) = http {
-            tasks.spawn(monitor::serve(listener, node.clone()));
+            tasks.spawn(monitor::serve(listener, node.clone()).boxed());
         }
-        tasks.spawn(quorum::run_controller(node.clone(), queue));
-        tasks.spawn(quorum::follow_reach(node.clone()));
-        tasks.spawn(quorum::follow_members(node.clone()));
+        tasks.spawn(quorum::run_controller(node.clone(), queue).boxed());
+        tasks.spawn(quorum::follow_reach(node.clone()).boxed());
+        tasks.spawn(quorum::follow_members(node.clone()).boxed());
         if let Some((listener, _)) = internal {
-            tasks.spawn(peers::listen(listener, node.clone()));
+            tasks.spawn(peers::listen(listener, node.clone()).boxed());
         }
         tokio::select! {
             joined = quorum::join(&node, reachable) => joined?,
@@ -279,18 +287,18 @@ impl Server {
         }
         check_somebody_may(&node)?;
         login::first_user(&node).await?;
-        tasks.spawn(quorum::beats(node.clone()));
-        tasks.spawn(background::housekeeping(node.clone()));
-        tasks.spawn(background::flush_closed(node.clone()));
-        tasks.spawn(background::memory());
-        tasks.spawn(background::compaction(node.clone()));
-        tasks.spawn(background::removal(node.clone()));
-        tasks.spawn(background::checkpoints(node.clone()));
-        tasks.spawn(background::mark_checkpoints(node.clone()));
-        tasks.spawn(groups::run(node.clone()));
-        tasks.spawn(txn::run(node.clone()));
-        tasks.spawn(replication::run(node.clone()));
-        tasks.spawn(accept(sockets, node.clone(), server.connections.clone()));
+        tasks.spawn(quorum::beats(node.clone()).boxed());
+        tasks.spawn(background::housekeeping(node.clone()).boxed());
+        tasks.spawn(background::flush_closed(node.clone()).boxed());
+        tasks.spawn(background::memory().boxed());
+        tasks.spawn(background::compaction(node.clone()).boxed());
+        tasks.spawn(background::removal(node.clone()).boxed());
+        tasks.spawn(background::checkpoints(node.clone()).boxed());
+        tasks.spawn(background::mark_checkpoints(node.clone()).boxed());
+        tasks.spawn(groups::run(node.clone()).boxed());
+        tasks.spawn(txn::run(node.clone()).boxed());
+        tasks.spawn(replication::run(node.clone()).boxed());
+        tasks.spawn(accept(sockets, node.clone(), server.connections.clone()).boxed());
         node.meter.iter().for_each(Meter::set_joined);
         Ok(server)
     }
@@ -336,7 +344,11 @@ impl Server {
 
     /// Stops cleanly: others lead what this node led, no new connections, answers in work are finished for a moment, everything is written
     /// down. An error says that not all of it was: the next start reads again what it cannot trust.
-    pub async fn stop(mut self) -> Result<(), PartitionsError> {
+    pub fn stop(self) -> BoxFuture<'static, Result<(), PartitionsError>> {
+        self.close().boxed()
+    }
+
+    async fn close(mut self) -> Result<(), PartitionsError> {
         quorum::leave(&self.node).await;
         self.tasks.shutdown().await;
         self.connections.stop_reading();

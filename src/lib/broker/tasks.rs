@@ -4,6 +4,7 @@
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -34,6 +35,11 @@ impl Default for Tasks {
 impl Tasks {
     /// Begins a part of the node's own work; nothing, where the node is gone.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// Not generic, or the runtime's code for a task would be compiled anew for each.
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         let watch = Watch(self.panicked.clone());
         self.serve(async move {
             let _watch = watch;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::{self, IoSlice};
+use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -114,10 +115,24 @@ struct Outgoing {
 #[derive(Debug)]
 pub struct Pending<R: Request> {
     version: i16,
+    asked: Asked,
+    request: PhantomData<R>,
+}
+
+/// A request as bytes. What waits for it is not generic, or it would be compiled anew for each kind of request.
+struct Encoded {
+    api: ApiKey,
+    correlation: i32,
+    parts: Vec<Bytes>,
+}
+
+/// The same once the connection has it.
+#[derive(Debug)]
+struct Asked {
+    api: ApiKey,
     answer: oneshot::Receiver<Bytes>,
     /// When all of it had left.
     written: Arc<OnceLock<Instant>>,
-    request: std::marker::PhantomData<R>,
 }
 
 impl Pulse {
@@ -269,8 +284,8 @@ impl Connection {
             ApiVersionsRequest { client_software_name: "klog".to_owned(), client_software_version: env!("CARGO_PKG_VERSION").to_owned() };
         let mut version = GREETING_VERSION;
         loop {
-            let pending = self.hand_over(version, &request, Vec::new(), true).await?;
-            let frame = self.frame(pending).await?;
+            let asked = self.hand_over(self.encode(version, &request, Vec::new())?, true).await?;
+            let frame = self.frame(asked, self.request_timeout).await?;
             let response = self.read_versions(version, &frame)?;
             let ranges: ApiRanges = response
                 .api_keys
@@ -348,57 +363,55 @@ impl Connection {
         if let Some(feature) = request.beyond(version) {
             return Err(self.lacks(feature.to_owned()));
         }
-        let _turn = self.turn(R::KEY).await?;
-        self.hand_over(version, request, slots, true).await
+        let asked = self.hand_over_in_turn(self.encode(version, request, slots)?, true).await?;
+        Ok(Pending { version, asked, request: PhantomData })
     }
 
     /// As [`Connection::call`], for a login: all others wait for that.
     pub(super) async fn call_out_of_turn<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
-        let pending = self.hand_over(self.version::<R>(i16::MAX)?, request, Vec::new(), true).await?;
-        self.answer(pending).await
-    }
-
-    /// See [`Session::turn`]. Whether a failure is for good is seen by the next connection.
-    async fn turn(&self, api: ApiKey) -> Result<Option<impl Sized>, ClientError> {
-        let Some(session) = &self.session else { return Ok(None) };
-        // Apart, or every request would carry the room for a login.
-        Box::pin(session.turn(self)).await.map(Some).map_err(|reason| {
-            self.close(&reason);
-            self.disconnected(api.name())
-        })
+        let version = self.version::<R>(i16::MAX)?;
+        let asked = self.hand_over(self.encode(version, request, Vec::new())?, true).await?;
+        self.answer(Pending::<R> { version, asked, request: PhantomData }).await
     }
 
     /// Sends a request that gets no answer (Produce with acks=0), and waits until all of it has left.
     pub async fn send_unanswered<R: Request>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<(), ClientError> {
-        let version = self.version::<R>(cap)?;
-        let turn = self.turn(R::KEY).await?;
-        let pending = self.hand_over(version, request, slots, false).await?;
-        drop(turn);
-        self.frame(pending).await.map(drop)
+        let asked = self.hand_over_in_turn(self.encode(self.version::<R>(cap)?, request, slots)?, false).await?;
+        self.frame(asked, self.request_timeout).await.map(drop)
     }
 
-    async fn hand_over<R: Request>(
-        &self,
-        version: i16,
-        request: &R,
-        slots: Vec<Bytes>,
-        is_answered: bool,
-    ) -> Result<Pending<R>, ClientError> {
+    fn encode<R: Request>(&self, version: i16, request: &R, slots: Vec<Bytes>) -> Result<Encoded, ClientError> {
         let correlation = self.next_correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let header = RequestHeader { key: R::KEY.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) };
-        let encoded = encode_request(&header, request);
-        if encoded.has_long_text {
+        let written = encode_request(&header, request);
+        if written.has_long_text {
             // A broker would close the connection, which looks like one that is away.
             return Err(ClientError::Usage("a name or value has more than 32767 bytes, which the protocol cannot carry"));
         }
-        let parts = frame_parts(encoded, slots);
+        Ok(Encoded { api: R::KEY, correlation, parts: frame_parts(written, slots) })
+    }
+
+    /// See [`Session::turn`]. Whether a login has failed for good is seen by the next connection.
+    async fn hand_over_in_turn(&self, request: Encoded, is_answered: bool) -> Result<Asked, ClientError> {
+        let _turn = match &self.session {
+            // Apart, or every request would carry the room for a login.
+            Some(session) => Some(Box::pin(session.turn(self)).await.map_err(|reason| {
+                self.close(&reason);
+                self.disconnected(request.api)
+            })?),
+            None => None,
+        };
+        self.hand_over(request, is_answered).await
+    }
+
+    async fn hand_over(&self, Encoded { api, correlation, parts }: Encoded, is_answered: bool) -> Result<Asked, ClientError> {
         let (sender, answer) = oneshot::channel();
         let written = Arc::default();
         let outgoing = Outgoing { correlation, parts, answer: sender, is_answered, written: Arc::clone(&written) };
         match tokio::time::timeout(self.request_timeout, self.outgoing.send(outgoing)).await {
-            Ok(Ok(())) => Ok(Pending { version, answer, written, request: std::marker::PhantomData }),
-            Ok(Err(_)) => Err(self.disconnected(R::KEY.name())),
-            Err(_) => Err(self.late::<R>(self.request_timeout)),
+            Ok(Ok(())) => Ok(Asked { api, answer, written }),
+            Ok(Err(_)) => Err(self.disconnected(api)),
+            Err(_) => Err(self.late(api, self.request_timeout)),
         }
     }
 
@@ -416,52 +429,51 @@ impl Connection {
 
     /// As [`Connection::answer`], with a limit of its own.
     pub(super) async fn answer_within<R: Request>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
-        let version = pending.version;
-        let frame = self.frame_within(pending, limit).await?;
+        let frame = self.frame(pending.asked, limit).await?;
         super::together::answered();
-        let (_, mut response) = decode_response::<R>(version, frame).map_err(|source| ClientError::Malformed {
+        let (_, mut response) = decode_response::<R>(pending.version, frame).map_err(|source| ClientError::Malformed {
             address: self.address.to_string(),
             api: R::KEY.name(),
             source,
         })?;
-        // A broker that holds us to a quota reads nothing for that long (KIP-219).
         if let Some(ms) = response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| 0 < *ms) {
-            let ordered_ms = self.shared.heard.last().saturating_duration_since(Instant::now()).as_millis();
-            self.shared.throttled_ms.fetch_add(ms.saturating_sub(u64::try_from(ordered_ms).unwrap_or(u64::MAX)), Ordering::Relaxed);
-            self.shared.heard.beat(Duration::from_millis(ms));
+            self.note_pause(ms);
         }
         Ok(response)
     }
 
-    async fn frame<R: Request>(&self, pending: Pending<R>) -> Result<Bytes, ClientError> {
-        self.frame_within(pending, self.request_timeout).await
+    /// A broker that holds us to a quota reads nothing for that long (KIP-219).
+    fn note_pause(&self, ms: u64) {
+        let ordered_ms = self.shared.heard.last().saturating_duration_since(Instant::now()).as_millis();
+        self.shared.throttled_ms.fetch_add(ms.saturating_sub(u64::try_from(ordered_ms).unwrap_or(u64::MAX)), Ordering::Relaxed);
+        self.shared.heard.beat(Duration::from_millis(ms));
     }
 
-    async fn frame_within<R: Request>(&self, mut pending: Pending<R>, limit: Duration) -> Result<Bytes, ClientError> {
+    async fn frame(&self, mut asked: Asked, limit: Duration) -> Result<Bytes, ClientError> {
         let mut deadline = Instant::now() + limit;
         loop {
-            match tokio::time::timeout_at(deadline, &mut pending.answer).await {
+            match tokio::time::timeout_at(deadline, &mut asked.answer).await {
                 Ok(Ok(frame)) => return Ok(frame),
-                Ok(Err(_)) => return Err(self.disconnected(R::KEY.name())),
+                Ok(Err(_)) => return Err(self.disconnected(asked.api)),
                 Err(_) => (),
             }
-            let later = self.shared.alive_at(pending.written.get().copied()) + limit;
+            let later = self.shared.alive_at(asked.written.get().copied()) + limit;
             if later <= deadline {
-                return Err(self.late::<R>(limit));
+                return Err(self.late(asked.api, limit));
             }
             deadline = later;
         }
     }
 
-    fn late<R: Request>(&self, limit: Duration) -> ClientError {
+    fn late(&self, api: ApiKey, limit: Duration) -> ClientError {
         self.close("a request timed out");
-        let what = format!("{} to {}", R::KEY.name(), self.address);
+        let what = format!("{} to {}", api.name(), self.address);
         ClientError::Timeout { what, after: limit, setting: "request.timeout.ms" }
     }
 
-    fn disconnected(&self, api: &'static str) -> ClientError {
+    fn disconnected(&self, api: ApiKey) -> ClientError {
         let reason = self.ended().unwrap_or("closed").to_owned();
-        ClientError::Disconnected { address: self.address.to_string(), api, reason }
+        ClientError::Disconnected { address: self.address.to_string(), api: api.name(), reason }
     }
 
     /// Closes the socket; everything in flight fails.

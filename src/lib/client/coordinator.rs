@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::metadata::address;
-use super::{Client, ClientError, Lane, Target, Topics, lock};
+use super::{Boxed, Client, ClientError, Lane, Target, Topics, lock};
 use crate::types::BrokerId;
 use crate::wire::api::Request;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
@@ -50,26 +50,29 @@ impl Client {
     }
 
     /// The same for whatever has a coordinator.
-    pub(crate) async fn coordinator_of(&self, of: &Coordinated) -> Result<BrokerId, ClientError> {
-        let known = lock(&self.shared.coordinators).get(of).copied();
-        if let Some(coordinator) = known {
-            return Ok(coordinator);
-        }
-        let (key_type, key) = of.wire();
-        let request = FindCoordinatorRequest { key: key.to_owned(), key_type, coordinator_keys: vec![key.to_owned()] };
-        let response = self.call_any(&request).await?;
-        let (id, at, code, message) = match response.coordinators.into_iter().next() {
-            Some(found) => (found.node_id, address(&found.host, found.port), found.error_code, found.error_message),
-            None => (response.node_id, address(&response.host, response.port), response.error_code, response.error_message),
-        };
-        ClientError::check(|| of.to_string(), code, message)?;
-        let coordinator = BrokerId::new(id).ok_or_else(|| ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, None))?;
-        // Another broker may answer where it was.
-        if self.cluster().brokers.get(&coordinator).is_none_or(|known| known.address != at) {
-            self.ask_metadata(Topics::None, false).await?;
-        }
-        lock(&self.shared.coordinators).insert(of.clone(), coordinator);
-        Ok(coordinator)
+    pub(crate) fn coordinator_of<'a>(&'a self, of: &'a Coordinated) -> Boxed<'a, BrokerId> {
+        Box::pin(async move {
+            let known = lock(&self.shared.coordinators).get(of).copied();
+            if let Some(coordinator) = known {
+                return Ok(coordinator);
+            }
+            let (key_type, key) = of.wire();
+            let request = FindCoordinatorRequest { key: key.to_owned(), key_type, coordinator_keys: vec![key.to_owned()] };
+            let response = self.call_any(&request).await?;
+            let (id, at, code, message) = match response.coordinators.into_iter().next() {
+                Some(found) => (found.node_id, address(&found.host, found.port), found.error_code, found.error_message),
+                None => (response.node_id, address(&response.host, response.port), response.error_code, response.error_message),
+            };
+            ClientError::check(|| of.to_string(), code, message)?;
+            let coordinator =
+                BrokerId::new(id).ok_or_else(|| ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, None))?;
+            // Another broker may answer where it was.
+            if self.cluster().brokers.get(&coordinator).is_none_or(|known| known.address != at) {
+                self.ask_metadata(Topics::None, false).await?;
+            }
+            lock(&self.shared.coordinators).insert(of.clone(), coordinator);
+            Ok(coordinator)
+        })
     }
 
     /// The group's coordinator is not who we thought: find it anew before the next request.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::task::JoinSet;
 
@@ -84,6 +85,9 @@ struct Shared {
     /// The shortest time in which a connection was made, login and all.
     quickest_dial: Mutex<Option<Duration>>,
 }
+
+/// What most calls wait for. An `async fn` would be compiled anew wherever it is awaited, and be part of the size of all those futures.
+type Boxed<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
 /// Whom a connection leads to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -272,7 +276,7 @@ impl Client {
         self.ask_metadata(topics, create).await
     }
 
-    pub(crate) async fn ask_metadata(&self, topics: Topics<'_>, create: bool) -> Result<Arc<Cluster>, ClientError> {
+    pub(crate) fn ask_metadata<'a>(&'a self, topics: Topics<'a>, create: bool) -> Boxed<'a, Arc<Cluster>> {
         let named = |name: &TopicName| RequestTopic { name: Some(name.as_str().to_owned()), ..RequestTopic::default() };
         let request = MetadataRequest {
             topics: match topics {
@@ -283,11 +287,13 @@ impl Client {
             allow_auto_topic_creation: create,
             ..MetadataRequest::default()
         };
-        let response = self.call_any(&request).await?;
-        ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
-        let answer = Arc::new(Cluster::from_wire(response));
-        self.update(|cluster| cluster.merge(&answer, matches!(topics, Topics::All)));
-        Ok(answer)
+        Box::pin(async move {
+            let response = self.call_any(&request).await?;
+            ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
+            let answer = Arc::new(Cluster::from_wire(response));
+            self.update(|cluster| cluster.merge(&answer, matches!(topics, Topics::All)));
+            Ok(answer)
+        })
     }
 
     fn update(&self, change: impl FnOnce(&mut Cluster)) {
@@ -421,9 +427,11 @@ impl Client {
     }
 
     /// An open connection, made now where there is none. After failures it waits a growing time before it tries again.
-    pub(crate) async fn connection(&self, target: Target, lane: Lane) -> Result<Arc<Connection>, ClientError> {
-        let address = self.address_of(&target)?;
-        self.slot(target, lane, &address).connection(address, &self.shared).await
+    pub(crate) fn connection(&self, target: Target, lane: Lane) -> Boxed<'_, Arc<Connection>> {
+        Box::pin(async move {
+            let address = self.address_of(&target)?;
+            self.slot(target, lane, &address).connection(address, &self.shared).await
+        })
     }
 
     /// A broker takes over the connection to the server of `bootstrap.servers` at its `address`: that saves a handshake and a login. The

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{ClusterState, Home, NodeState, Topic};
@@ -98,12 +99,13 @@ impl Informant {
 }
 
 /// Opens a connection for a question or two; a node that stands still costs `patience`.
-pub async fn connect(address: &str, patience: Duration) -> Result<Connection, ClientError> {
+pub fn connect(address: &str, patience: Duration) -> BoxFuture<'_, Result<Connection, ClientError>> {
     let mut config = ClientConfig::new(address);
     config.client_id = "klog-cluster".to_owned();
     config.connect_timeout = patience;
     config.request_timeout = patience;
-    Connection::open(address, &config, &<_>::default()).await
+    // Or TLS and all logins would be compiled once more for the verbs that wait for this.
+    Box::pin(async move { Connection::open(address, &config, &<_>::default()).await })
 }
 
 /// Opens a connection as somebody with the cluster's secret, who is no node: such a one is heard whatever the faults, and may do everything.

@@ -126,7 +126,7 @@ impl Reader {
     }
 
     /// Skips the fields of one tagged section but those that `known` takes: it is given each tag and a reader of that field alone.
-    pub fn tagged(&mut self, mut known: impl FnMut(u32, &mut Reader) -> Result<(), DecodeError>) -> Result<(), DecodeError> {
+    pub fn tagged(&mut self, known: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>) -> Result<(), DecodeError> {
         for _ in 0..self.uvarint()? {
             let tag = self.uvarint()?;
             let len = self.uvarint()? as usize;
@@ -391,7 +391,7 @@ macro_rules! message {
                 let mut message = $name::default();
                 $(message!(@get message.$field, v, input, $range, [$($tag)?], [$($null)?]);)*
                 if v.flexible {
-                    input.tagged(|tag, input| {
+                    input.tagged(&mut |tag, input| {
                         $(message!(@get_tag message.$field, v, input, tag, $range, [$($tag)?], [$($null)?]);)*
                         Ok(())
                     })?;

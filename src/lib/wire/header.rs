@@ -28,7 +28,7 @@ impl RequestHeader {
         let correlation_id = i32::get(OLD, input)?;
         let client_id = String::get_nullable(OLD, input)?;
         if ApiKey::try_from(key).is_ok_and(|api| api.version(version).flexible) {
-            input.tagged(|_, _| Ok(()))?;
+            input.tagged(&mut |_, _| Ok(()))?;
         }
         Ok(RequestHeader { key, version, correlation_id, client_id })
     }
@@ -57,7 +57,7 @@ pub fn write_response_header(api: ApiKey, version: i16, correlation_id: i32, out
 pub fn read_response_header(api: ApiKey, version: i16, input: &mut Reader) -> Result<i32, DecodeError> {
     let correlation_id = i32::get(OLD, input)?;
     if response_header_is_flexible(api, version) {
-        input.tagged(|_, _| Ok(()))?;
+        input.tagged(&mut |_, _| Ok(()))?;
     }
     Ok(correlation_id)
 }

@@ -68,7 +68,7 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
         tell_notices(node.partitions.notices(), async |lines| say(lines, talk)).await
     };
     let mut server = tokio::select! {
-        started = Server::start_watched(config, |node| _ = opened.send(Arc::clone(node))) => started.map_err(not_started)?,
+        started = Server::start_watched(config, opened) => started.map_err(not_started)?,
         never = early_notices => match never {},
         // A node that waits for the others of its cluster is not to be killed for that.
         _ = ends.next() => return Ok(()),
