@@ -124,12 +124,12 @@ impl<'a> Writers<'a> {
             self.make(topic, create)?;
             return Ok(session.wait(producer.topic(topic))?);
         }
-        let made = session.wait(async { tokio::time::timeout(MADE_WITHIN, producer.topic(topic)).await });
-        match made {
+        let asked = session.client.topic(topic, session.client.config().allow_auto_create);
+        match session.wait(async { tokio::time::timeout(MADE_WITHIN, asked).await }) {
             Ok(Err(error)) if !error.is_retriable() => Err(error.into()),
-            Ok(Ok(writer)) => {
+            Ok(Ok(_)) => {
                 self.made(topic);
-                Ok(writer)
+                Ok(session.wait(producer.topic(topic))?)
             }
             Ok(Err(_)) | Err(_) => {
                 let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster has not made it by itself"));
