@@ -4,12 +4,10 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
-use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::{ApiKey, Request};
 use klog::wire::error::ErrorCode;
@@ -320,14 +318,11 @@ fn settings_that_a_verb_can_do_without_are_not_waited_for() {
 fn a_topic_that_is_made_slowly_is_not_missed_for_its_settings() {
     // On a machine that stands still it is made too late.
     until("the record is sent", SOON, || {
-        let (watched, is_asked) = (Watched::start(), AtomicBool::new(false));
-        // The second question comes after the pause, when less of the four seconds is left than its settings are waited for.
-        watched.answers_some(move |request: MetadataRequest| {
-            (request.allow_auto_topic_creation && !is_asked.swap(true, Ordering::SeqCst)).then(<_>::default)
-        });
+        let watched = Watched::start();
         let _held = watched.holds(ApiKey::DescribeConfigs);
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        // The first question has it made, the second comes when less of the four seconds is left than its settings are waited for.
         command.args("produce t --acks 0 -X retry.backoff.ms=2100 -X retry.backoff.max.ms=2100 -b".split(' ')).arg(&watched.address);
-        command.write_stdin("x\n").timeout(SOON).ok().ok()
+        command.write_stdin("x\n").timeout(SOON).ok().inspect_err(|error| println!("{error}")).ok()
     });
 }
