@@ -68,7 +68,8 @@ pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 pub const COORDINATOR_BATCH_BYTES_MAX: usize = FETCH_BYTES_MAX / 4;
 /// How many tombstones a group coordinator writes in one batch.
 pub const TOMBSTONES_PER_APPEND_MAX: usize = 1_000;
-/// Batches in a producer's buffer, about: each takes memory beside its records, so none is charged less than such a part of `buffer.memory`.
+/// Batches in a producer's buffer, about: each takes memory beside its records, so none is charged less than such a part of `buffer.memory`,
+/// or than [`PRODUCER_CHARGE_STEP_MAX`] where that is less.
 pub const PRODUCER_BATCHES_MAX: usize = 1 << 16;
 /// The largest of the steps in which a batch is charged, in bytes. They grow with the batch.
 pub const PRODUCER_CHARGE_STEP_MAX: usize = 16 << 10;
