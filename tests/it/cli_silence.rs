@@ -315,6 +315,21 @@ fn settings_that_a_verb_can_do_without_are_not_waited_for() {
 }
 
 #[test]
+fn a_copy_does_not_wait_to_hear_what_its_target_keeps() {
+    // The source's own settings are needed; all that are asked for after them are for a warning.
+    for answered_count in 1..=3 {
+        let watched = Watched::start();
+        crate::cli_records::ok(&watched.node, &["produce", "t"], b"x\n");
+        (0..answered_count).for_each(|_| watched.before(ApiKey::DescribeConfigs, |_, _| ()));
+        let _held = watched.holds(ApiKey::DescribeConfigs);
+        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["topic", "copy", "t", "u", "-b", &watched.address, "-X", "request.timeout.ms=60000"]);
+        command.timeout(SOON).assert().success();
+        assert!(watched.is_over(), "{answered_count}");
+    }
+}
+
+#[test]
 fn a_topic_that_is_made_slowly_is_not_missed_for_its_settings() {
     // On a machine that stands still it is made too late.
     until("the record is sent", SOON, || {

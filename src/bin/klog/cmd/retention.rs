@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{ConfigEntry, ConfigResource};
+use klog::client::ConfigEntry;
 use klog::types::{TopicName, WallMs};
 
-use super::settings::{TOLD_WITHIN, value_in};
+use super::settings::{if_told, value_in};
 use crate::session::Session;
 use crate::text::time::{now_ms, show_time};
 
@@ -22,10 +22,9 @@ impl Retention {
     /// Asks about the targets of these sources, all together.
     pub fn learn<'a>(&mut self, to: &Session, routes: impl Iterator<Item = (&'a TopicName, &'a TopicName)>) {
         let new: Vec<_> = routes.filter(|(source, _)| !self.0.contains_key(*source)).collect();
-        let targets: Vec<_> = new.iter().map(|(_, target)| ConfigResource::topic(target.as_str())).collect();
-        let described = to.wait(to.client.admin().describe_configs(&targets, false)).unwrap_or_default();
-        for ((source, _), (_, entries)) in new.into_iter().zip(described) {
-            self.0.extend(entries.ok().map(|entries| (source.clone(), kept_ms(&entries))));
+        let told = if_told(to, new.iter().map(|(_, target)| *target));
+        for ((source, _), entries) in new.into_iter().zip(told) {
+            self.0.extend(entries.map(|entries| (source.clone(), kept_ms(&entries))));
         }
     }
 
@@ -38,10 +37,7 @@ impl Retention {
     /// no source keeps as little.
     pub fn check(&mut self, from: Option<Side<'_>>, to: Side<'_>, oldest: WallMs) -> Option<String> {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
-        let ask = |(session, topic): Side<'_>| {
-            let admin = session.client.admin().within(TOLD_WITHIN);
-            kept_ms(&session.wait(admin.configs_if_told(ConfigResource::topic(topic.as_str()), false))?)
-        };
+        let ask = |(session, topic): Side<'_>| kept_ms(&if_told(session, [topic]).pop()??);
         let key = from.unwrap_or(to).1;
         let is_known = self.0.contains_key(key);
         let kept = self.0.entry(key.clone()).or_insert_with(|| ask(to));

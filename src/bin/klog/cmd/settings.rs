@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, together};
 use klog::config::{Layers, Scope, Settings};
+use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use crate::flags::items;
@@ -133,6 +134,12 @@ pub fn tell_remarks<'a>(described: &[ConfigEntry], talk: Talk, set: impl IntoIte
             talk.note(format!("{} has no effect: klog {remark}", entry.name));
         }
     }
+}
+
+/// The settings of each of these topics, for a warning: `None` where they are refused, or not told within [`TOLD_WITHIN`].
+pub fn if_told<'a>(session: &Session, topics: impl IntoIterator<Item = &'a TopicName>) -> Vec<Option<Vec<ConfigEntry>>> {
+    let admin = session.client.admin().within(TOLD_WITHIN);
+    session.wait(together(topics.into_iter().map(|topic| admin.configs_if_told(ConfigResource::topic(topic.as_str()), false))))
 }
 
 /// [`tell_remarks`] of what was set for topics, by what brokers say of one of them.

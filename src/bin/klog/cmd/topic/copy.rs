@@ -19,7 +19,7 @@ use crate::cmd::relay::trail::Trail;
 use crate::cmd::relay::{
     PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
 };
-use crate::cmd::settings::{lower_limits, policy_of, tell_remarks_of, value_in};
+use crate::cmd::settings::{if_told, lower_limits, policy_of, tell_remarks_of, value_in};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
 use crate::output::{self, Talk, Unit};
@@ -204,7 +204,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&TopicName, usize), given: &[&str], talk: Talk) {
     const BYTES: &str = "retention.bytes";
     let from = &source.name;
-    let [sources, targets] = [from, to].map(|topic| session.topic_settings(topic.as_str()).unwrap_or_default());
+    let [sources, targets] = [from, to].map(|topic| if_told(session, [topic]).pop().flatten().unwrap_or_default());
     // That limit is for each partition.
     let room = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
     let (theirs, its) = (room(&sources, source.partitions.len()).unwrap_or(u128::MAX), room(&targets, count).unwrap_or(u128::MAX));
