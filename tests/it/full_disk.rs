@@ -284,6 +284,21 @@ fn a_limit_on_the_size_of_files_ends_no_node_and_is_told_once() {
     assert_eq!(node.stderr().matches(&told).count(), 1);
 }
 
+#[test]
+fn checkpoints_that_cannot_be_written_are_told() {
+    for (file, often) in [
+        ("recovery-point-offset-checkpoint", "log.flush.offset.checkpoint.interval.ms=100"),
+        ("replication-offset-checkpoint", "replica.high.watermark.checkpoint.interval.ms=100"),
+    ] {
+        let node = Node::start_with(&["--set", often]);
+        let path = node.data().join(file);
+        // No file takes the place of a folder.
+        until("a folder is in the way", LONG, || std::fs::create_dir(&path).inspect_err(|_| _ = std::fs::remove_file(&path)).ok());
+        ok(&node, &["produce", TOPIC], b"x\n");
+        node.has_said(&format!("might show records that were trimmed: {}", path.display()));
+    }
+}
+
 /// They may be what fills the disk.
 #[test]
 fn files_that_could_not_be_removed_go_later() {

@@ -37,8 +37,8 @@ impl Faults {
     }
 
     /// The same of work for which nobody waits.
-    pub(super) fn file_failed(&self, what: FileWork, why: &LogError) {
-        let cause = if let LogError::Io { source, .. } = why { cause_of(source) } else { String::new() };
+    pub(super) fn file_failed(&self, what: FileWork, why: &dyn std::error::Error) {
+        let cause = why.source().and_then(|source| source.downcast_ref()).map(cause_of).unwrap_or_default();
         self.notices.add_as(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
     }
 

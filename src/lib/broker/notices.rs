@@ -97,6 +97,8 @@ pub(super) enum FileWork {
     Delete,
     #[error("records cannot be read, and their readers get nothing")]
     Send,
+    #[error("how far the logs are cannot be noted, so a start after a crash would take longer, and might show records that were trimmed")]
+    Note,
 }
 
 /// Why a connection is ended of which the client learns no more than that. The words have nothing of a client's choosing, so there are few.

@@ -550,12 +550,12 @@ impl Partitions {
 
     /// Notes how far each log is on the disk and where it begins, so that the next start reads little again.
     pub fn checkpoint(&self) -> Result<(), FolderError> {
-        self.notes.write(&self.table())
+        self.notes.write(&self.table()).inspect_err(|error| self.faults.file_failed(FileWork::Note, error))
     }
 
     /// Notes how far each log is committed and where it begins, as far as that has changed.
     pub fn checkpoint_marks(&self) -> Result<(), FolderError> {
-        self.notes.write_marks(&self.table())
+        self.notes.write_marks(&self.table()).inspect_err(|error| self.faults.file_failed(FileWork::Note, error))
     }
 
     /// Closes every log, and vouches for them if all went well; gives the first error, if any. Blocks while the disk syncs.
