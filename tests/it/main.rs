@@ -57,6 +57,7 @@ mod hostile_sizes;
 mod incidents;
 mod listeners;
 mod login;
+mod many_files;
 mod memory;
 mod monitor;
 mod moved_away;

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::os::PrivateMemory;
+use crate::os::{DESCRIPTORS, MAPPINGS, PrivateMemory};
 
 use super::flushes::Flushes;
 use super::node::Node;
-use super::notices::FileWork;
+use super::notices::{FileWork, Notice};
 
 /// How often each log is asked what is due: settings that are given in milliseconds are kept to about that.
 const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(1);
@@ -29,6 +29,11 @@ pub async fn housekeeping(node: Arc<Node>) {
     let flushes = Flushes::default();
     loop {
         tokio::time::sleep(HOUSEKEEPING_EVERY).await;
+        for (scarce, what, limit) in [(&DESCRIPTORS, "descriptors", "ulimit -Hn"), (&MAPPINGS, "mappings", "vm.max_map_count")] {
+            if scarce.were_short() {
+                node.partitions.notices().add(&Notice::Scarce { what, limit });
+            }
+        }
         let now = node.clock().tick();
         let retention = retention_at <= now && node.is_up_to_date();
         if retention {

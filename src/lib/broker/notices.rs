@@ -73,6 +73,8 @@ pub(super) enum Notice {
     SentAway(Unwelcome),
     #[error("further clients will wait until one of {0} has left (max.connections, and at most three quarters of ulimit -n)")]
     Crowded(usize),
+    #[error("{what} were short, and while they are, files of logs are opened for each use, which is slower: a higher {limit} ends that")]
+    Scarce { what: &'static str, limit: &'static str },
     #[error("cannot listen on {address} again ({why}): no new client is taken until it can, and whoever has that port gets them")]
     Deaf { address: std::net::SocketAddr, why: String },
 }

@@ -367,8 +367,13 @@ impl Partition {
 
     /// Where a reader finds what it asks for.
     pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
+        let mut state = self.lock();
+        let got = Partition::read_under(&mut state, ask);
+        state.has_read(Offset::new(ask.from).unwrap_or(Offset::ZERO));
+        got
+    }
+
+    fn read_under(state: &mut State, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
         match ask.by {
             Reader::Consumer => state.replica.serve(None, ask.any_replica, ask.epoch)?,
             Reader::Claims(id) => state.replica.serve(Some(id), ask.any_replica, ask.epoch)?,
@@ -473,7 +478,10 @@ impl Partition {
             match self.with_log(|log| ask(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
                 // What cannot be loaded is found out by the last try.
                 Err(ReadError::OnDisk(missing)) => drop(missing.load()),
-                found => return Ok(found?),
+                found => {
+                    self.lock().has_read(Offset::ZERO);
+                    return Ok(found?);
+                }
             }
             loads_count += 1;
         }
@@ -520,9 +528,11 @@ impl Partition {
     /// A copy of committed batches from `from` on, one at least where there is one; `None` at the high watermark.
     pub fn read_copy(&self, from: Offset, bytes_max: usize) -> Result<Option<Bytes>, PartitionReadError> {
         let slice = {
-            let state = self.lock();
+            let mut state = self.lock();
             let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-            log.read(from.max(log.start()), bytes_max, state.replica.high_watermark(), true)?
+            let slice = log.read(from.max(log.start()), bytes_max, state.replica.high_watermark(), true)?;
+            state.has_read(from);
+            slice
         };
         let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
         Ok(bytes.map(Bytes::from))
@@ -628,6 +638,12 @@ impl State {
             }
         }
         self.effects = effects;
+    }
+
+    fn has_read(&mut self, from: Offset) {
+        if let Some(log) = &mut self.log {
+            log.give_back_if_short(from);
+        }
     }
 
     fn has_gathered(&self) -> bool {

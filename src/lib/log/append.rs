@@ -13,7 +13,7 @@ use super::keep::Cut;
 use super::producers::{Known, Marker, Origin, Verdict};
 use super::segment::{Kind, Segment};
 use super::{AppendError, Log, TxnProof, ValidBatch, snapshot};
-use crate::os::{Appender, PrefaultJob, write_file};
+use crate::os::{Appender, DESCRIPTORS, PrefaultJob, write_file};
 use crate::types::files::LEADER_EPOCHS;
 use crate::types::{LeaderEpoch, Offset, RecordCount, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, split_batches};
@@ -103,6 +103,7 @@ impl Log {
         }
         self.gathered.batches = batches;
         self.assert_lengths();
+        self.give_back_if_short(self.end);
         Ok(())
     }
 
@@ -131,11 +132,13 @@ impl Log {
         }
         let first = self.end;
         let header = BatchHeader { base_offset: first.get(), leader_epoch: epoch.get(), ..batch.header };
-        if gather {
+        // What is gathered keeps its file open until the last of all partitions has had its turn.
+        if gather && !DESCRIPTORS.are_short() {
             self.gather(header, &batch.bytes, marker, now)?;
         } else {
             self.append(&header, &batch.bytes, marker, now)?;
         }
+        self.give_back_if_short(self.end);
         let last = first + RecordCount::new(i64::from(header.last_offset_delta));
         Ok(Appended { first, last, append_time: batch.append_time, duplicate: false })
     }
@@ -165,6 +168,12 @@ impl Log {
     /// before a bad one stay; a last one that is cut off is left alone. No checksum covers a batch's offset and epoch, so one is bad, too,
     /// that is of a later epoch than the `leader`'s, or leaps over the one behind it.
     pub fn append_as_follower(&mut self, batches: &[u8], leader: LeaderEpoch, now: WallMs) -> Result<(), AppendError> {
+        let appended = self.append_as_follower_each(batches, leader, now);
+        self.give_back_if_short(self.end);
+        appended
+    }
+
+    fn append_as_follower_each(&mut self, batches: &[u8], leader: LeaderEpoch, now: WallMs) -> Result<(), AppendError> {
         self.end_cut(now)?;
         let mut batches = split_batches(batches).peekable();
         while let Some(batch) = batches.next() {
@@ -358,6 +367,7 @@ impl Log {
         }
         self.appender = None;
         self.segments.push(next);
+        self.give_back_if_short(base);
         if is_spare {
             // The appender gives back what is never used. Where there is none, the next append or start sees to it.
             let _ = self.append_open();

@@ -1,7 +1,7 @@
 //! Compaction of a log's closed segments: which are due, the job that writes their replacements without the lock, and the exchange under it.
 //! Owns the files; which records stay is `clean.rs`'s to say.
 //!
-//! A job writes one new segment, of as many old ones as find room in it, and the next when that has taken their place: the disk needs room for
+//! A job writes one new segment, of as many old ones as find room in it (32 at most), and the next when that has taken their place: the disk needs room for
 //! one. They are written to the folder `compacting` inside the log's. The exchange goes in [`Step`]s, and a crash may come after any of them. The
 //! next start removes that folder, and finds
 //!
@@ -25,7 +25,7 @@ use super::error::io_at;
 use super::flush::sync_segment;
 use super::pieces::Pieces;
 use super::producers::Producer;
-use super::segment::{Kind, Segment};
+use super::segment::{Kind, Segment, may_open_another};
 use super::{AbortedTxn, Log, LogConfig, LogError, ReadError};
 use crate::os::{LogFile, remove_tree, sync_folder};
 use crate::types::{Offset, WallMs};
@@ -54,8 +54,12 @@ pub struct CompactJob {
     cuts_count: u64,
     /// How many keys are remembered.
     keys_max: usize,
+    /// The last of the segments whose file was not there.
+    missed: Option<Offset>,
 }
 
+/// An old segment. Its file is opened when it is read: there may be thousands. By then it may be cut, or another log's, and what is made of
+/// it then never gets past [`Log::compacted`].
 #[derive(Debug)]
 struct Source {
     base: Offset,
@@ -63,7 +67,6 @@ struct Source {
     end: Offset,
     bytes_len: u64,
     aborted_count: usize,
-    file: Arc<LogFile>,
     made: WallMs,
 }
 
@@ -73,6 +76,10 @@ pub struct Compacted {
     /// The new one, unless it is as the old one was. Once it is in place, those that were there before.
     segments: Vec<Segment>,
     sources: Vec<Source>,
+    /// Theirs.
+    _files: Vec<LogFile>,
+    /// The last segment that the job had to pass over until then.
+    missed: Option<Offset>,
     /// With this one everything below is compacted; `None` where others follow.
     clean_to: Option<Offset>,
     config: Arc<LogConfig>,
@@ -123,12 +130,12 @@ impl CompactJob {
         self.end = end;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
         self.sources.retain(|source| source.base < end);
-        let sources = std::mem::take(&mut self.sources).into_iter();
-        // Retention may have taken some by the time it is their turn.
-        let mut sources = sources.filter(|source| Kind::Log.path(&self.folder, source.base).exists()).peekable();
+        let mut sources = std::mem::take(&mut self.sources).into_iter().peekable();
         // What is damaged is the log, and not what is made of it.
         let failed = |error: io::Error| io_at(if error.kind() == io::ErrorKind::InvalidData { &*self.folder } else { work })(error);
-        while let Some(mut made) = self.run_next(&mut sources, &mut cleaner, work).map_err(failed)? {
+        while let Some(first) = sources.next() {
+            let Some(file) = open_source(&self.folder, &first, &mut self.missed).map_err(io_at(&*self.folder))? else { continue };
+            let mut made = self.run_next((first, file), &mut sources, &mut cleaner, work).map_err(failed)?;
             if !exchange(&mut made)? {
                 break;
             }
@@ -140,12 +147,13 @@ impl CompactJob {
 
     /// The last offset of each key, and how far that is known: where the memory for keys runs out, everything from there on is left for the
     /// next run.
-    fn run_keys(&self) -> io::Result<(KeyOffsets, Offset)> {
+    fn run_keys(&mut self) -> io::Result<(KeyOffsets, Offset)> {
         let mut keys = KeyOffsets::new(self.keys_max);
         let mut full_at = None;
         let first_dirty = self.sources.iter().rposition(|source| source.base <= self.clean_to).unwrap_or(0);
         for source in self.sources.iter().skip(first_dirty) {
-            for_batches(source, |batch| {
+            let Some(file) = open_source(&self.folder, source, &mut self.missed)? else { continue };
+            for_batches(source, &file, |batch| {
                 let is_dirty = self.clean_to.get() <= batch.header().last_offset();
                 if is_dirty && full_at.is_none() && !keys.add(batch, &self.rules.aborted).map_err(io::Error::other)? {
                     full_at = Offset::new(batch.header().base_offset);
@@ -159,22 +167,22 @@ impl CompactJob {
         Ok((keys, full_at.unwrap_or(self.end)))
     }
 
-    /// Writes the next new segment, of as many of the old ones as find room in it.
+    /// Writes the next new segment, of `first` and as many of the other old ones as find room in it and may be open together.
     fn run_next(
         &self,
+        first: (Source, LogFile),
         sources: &mut Peekable<impl Iterator<Item = Source>>,
         cleaner: &mut Cleaner<'_>,
         work: &Path,
-    ) -> io::Result<Option<Compacted>> {
-        let Some(first) = sources.next() else { return Ok(None) };
+    ) -> io::Result<Compacted> {
         remove_tree(work)?;
         // Not the log's own folder, which a topic takes along that is deleted meanwhile.
         std::fs::create_dir(work)?;
-        let mut segment = Segment::empty(first.base, first.made);
+        let mut segment = Segment::empty(first.0.base, first.0.made);
         let (mut is_changed, mut out) = (false, Vec::new());
-        let (mut taken, mut next) = (Vec::new(), Some(first));
-        while let Some(source) = next {
-            for_batches(&source, |batch| {
+        let (mut taken, mut files, mut next) = (Vec::new(), Vec::new(), Some(first));
+        while let Some((source, file)) = next {
+            for_batches(&source, &file, |batch| {
                 let before = out.len();
                 if batch.header().base_offset < self.end.get() {
                     cleaner.clean(batch, &mut out).map_err(io::Error::other)?;
@@ -186,16 +194,29 @@ impl CompactJob {
             })?;
             self.run_write(&mut segment, &mut out, work)?;
             taken.push(source);
-            next = sources.next_if(|next| {
+            files.push(file);
+            let fits = |next: &&Source| {
                 let has_number = (next.end - segment.base).get() <= i64::from(i32::MAX);
-                has_number && segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into()
-            });
+                let has_room = segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into();
+                has_number && has_room && may_open_another(files.len())
+            };
+            // One that cannot be opened is tried again, as the first of the next new segment.
+            let file = sources.peek().filter(fits).and_then(|next| LogFile::open_again(&Kind::Log.path(&self.folder, next.base)).ok());
+            next = file.and_then(|file| Some((sources.next()?, file)));
         }
         self.run_aborted(&mut segment, &taken, &cleaner.take_bare_markers(), work);
         is_changed |= 1 < taken.len() || taken.iter().any(|source| source.aborted_count != segment.aborted.count());
         let segments = if is_changed { vec![self.run_sync(segment, &taken, work)?] } else { Vec::new() };
         let clean_to = sources.peek().is_none().then_some(self.end);
-        Ok(Some(Compacted { segments, sources: taken, clean_to, config: Arc::clone(&self.config), cuts_count: self.cuts_count }))
+        Ok(Compacted {
+            segments,
+            sources: taken,
+            _files: files,
+            missed: self.missed,
+            clean_to,
+            config: Arc::clone(&self.config),
+            cuts_count: self.cuts_count,
+        })
     }
 
     /// Moves batches to the end of a new segment.
@@ -268,10 +289,21 @@ impl Step {
     }
 }
 
+/// The file of an old segment; `None`, and noted in `missed`, where it is gone: retention may have taken it by now.
+fn open_source(folder: &Path, source: &Source, missed: &mut Option<Offset>) -> io::Result<Option<LogFile>> {
+    match LogFile::open_again(&Kind::Log.path(folder, source.base)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            *missed = (*missed).max(Some(source.base));
+            Ok(None)
+        }
+        opened => opened.map(Some),
+    }
+}
+
 /// Calls `each` with the batches of a segment. One that is damaged ends that: written anew it would get a checksum that fits, and its keys
 /// would take the place of sound ones.
-fn for_batches(source: &Source, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
-    let mut pieces = Pieces::new(&source.file, source.bytes_len);
+fn for_batches(source: &Source, file: &LogFile, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
+    let mut pieces = Pieces::new(file, source.bytes_len);
     let (mut position, mut end) = (0, source.base.get());
     while position < source.bytes_len {
         let batch = pieces.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
@@ -365,9 +397,8 @@ impl Log {
                 }
             }
             end = next.base;
-            let file = segment.slice(0, segment.bytes_len, &self.folder).map_err(failed)?.file;
             let (base, bytes_len, aborted_count, made) = (segment.base, segment.bytes_len, segment.aborted.count(), segment.made);
-            sources.push(Source { base, end, bytes_len, aborted_count, file, made });
+            sources.push(Source { base, end, bytes_len, aborted_count, made });
         }
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
         let enough = topic.min_cleanable_dirty_ratio * (all as f64) < dirty as f64;
@@ -405,6 +436,7 @@ impl Log {
             config: Arc::clone(&self.config),
             cuts_count: self.cuts_count,
             keys_max: usize::MAX,
+            missed: None,
         }))
     }
 
@@ -421,6 +453,10 @@ impl Log {
         let keeps = |config: &LogConfig| (config.topic.compact, config.topic.min_compaction_lag_ms, config.topic.delete_retention_ms);
         if made.cuts_count != self.cuts_count || keeps(&made.config) != keeps(&self.config) || !made.sources.iter().all(is_same) {
             return Ok(false);
+        }
+        if let Some(missed) = made.missed.filter(|missed| self.first_base() <= *missed) {
+            // Retention has not taken it, so it may be put back: the tombstones that it has, or needs, have to count then.
+            return Err(io_at(Kind::Log.path(&self.folder, missed))(io::ErrorKind::NotFound.into()));
         }
         self.exchange(made)?;
         if let Some(to) = made.clean_to {

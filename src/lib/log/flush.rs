@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::segment::Kind;
+use super::segment::{Kind, may_open_another};
 use super::{Log, LogError};
 use crate::os::{Appender, LogFile, is_out_of_files, sync_folder, write_back_gently};
 use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
@@ -50,6 +50,8 @@ enum Reach {
 #[derive(Debug)]
 pub struct FlushedTo {
     result: Result<Offset, LogError>,
+    /// After a failure its files stay open until the log has taken note: the kernel has told it once, and to who opens them anew all is well.
+    _failed: Vec<(Offset, Arc<LogFile>)>,
     reach: Reach,
     shape: Shape,
 }
@@ -62,10 +64,16 @@ impl FlushedTo {
 }
 
 impl FlushJob {
+    /// The offset below which it makes all records safe.
+    pub fn upto(&self) -> Offset {
+        self.upto
+    }
+
     /// Syncs. Takes as long as the disk takes.
     pub fn run(self) -> FlushedTo {
         let result = self.sync().map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source }).map(|()| self.upto);
-        FlushedTo { result, reach: self.reach, shape: self.shape }
+        let _failed = if result.is_err() { self.logs } else { Vec::new() };
+        FlushedTo { result, _failed, reach: self.reach, shape: self.shape }
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -99,6 +107,7 @@ fn sync_file(path: &Path) -> io::Result<()> {
 
 impl Log {
     /// What brings all that was appended so far to the disk; `None` where it is there already. After a failed flush there is none that could.
+    /// Where very many closed segments wait, it is a [`Log::closed_flush_job`], and others have to follow.
     pub fn flush_job(&self) -> Result<Option<FlushJob>, LogError> {
         debug_assert!(!self.has_gathered(), "only what is written can be brought to the disk");
         if self.end <= self.recovery_point {
@@ -116,29 +125,27 @@ impl Log {
     }
 
     /// What brings the closed segments to the disk, so that no start has to read them again; `None` where they are there. It leaves the active
-    /// one alone, as Kafka does after a roll: who appends to a file that is being synced waits for the disk.
+    /// one alone, as Kafka does after a roll: who appends to a file that is being synced waits for the disk. Of very many it takes the oldest.
     pub fn closed_flush_job(&self) -> Result<Option<FlushJob>, LogError> {
         self.has_closed_unsynced().then(|| self.flush_job_for(Reach::Closed)).transpose()
     }
 
     fn flush_job_for(&self, reach: Reach) -> Result<FlushJob, LogError> {
-        let (upto, count) = match reach {
-            Reach::All => (self.end, self.segments.len()),
-            Reach::Closed => (self.active().base, self.segments.len() - 1),
-        };
-        let shape = self.shape();
-        let mut job =
-            FlushJob { folder: Arc::clone(&self.folder), reach, logs: Vec::new(), others: Vec::new(), folders: Vec::new(), upto, shape };
-        for segment in self.segments.get(self.segment_of(self.sealed_end)..count).unwrap_or(&[]) {
+        let (first, count) = (self.segment_of(self.sealed_end), self.segments.len() - usize::from(reach == Reach::Closed));
+        let mut logs = Vec::new();
+        for (_, segment) in self.segments.iter().take(count).skip(first).enumerate().take_while(|(i, _)| may_open_another(*i)) {
             let file = segment.file(&self.folder).map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source })?;
-            job.logs.push((segment.base, Arc::clone(file)));
+            logs.push((segment.base, Arc::clone(file)));
         }
+        let (upto, reach) = self.segments.get(first + logs.len()).map_or((self.end, Reach::All), |left| (left.base, Reach::Closed));
+        let shape = self.shape();
+        let mut job = FlushJob { folder: Arc::clone(&self.folder), reach, logs, others: Vec::new(), folders: Vec::new(), upto, shape };
         // Each sync waits for the disk, also that of a file which is as it was.
         if self.synced_shape != Some(shape) {
             let indexes = |base| [Kind::Index, Kind::TimeIndex, Kind::TxnIndex].map(|kind| kind.path(&self.folder, base));
             job.others.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
             // What a roll noted of producers is all that is known of them once the segments before are deleted.
-            let begun = self.segments.iter().filter(|segment| self.sealed_end < segment.base);
+            let begun = self.segments.iter().filter(|segment| self.sealed_end < segment.base && segment.base <= upto);
             job.others.extend(begun.map(|segment| Kind::Snapshot.path(&self.folder, segment.base)));
             job.others.push(self.folder.join(LEADER_EPOCHS));
             job.folders.push(self.folder.to_path_buf());
@@ -168,8 +175,10 @@ impl Log {
             // What was synced was cut since, and what stands in its place was not synced.
             Ok(_) if to.shape.cuts_count != self.cuts_count => Ok(()),
             Ok(upto) => {
+                let from = self.sealed_end;
                 self.recovery_point = self.recovery_point.max(upto).min(self.end);
-                self.sealed_end = self.sealed_end.max(to.shape.active_base);
+                self.sealed_end = self.sealed_end.max(to.shape.active_base.min(upto));
+                self.give_back_if_short(from);
                 if to.reach == Reach::All {
                     (self.last_flush, self.synced_shape) = (now, Some(to.shape));
                 }
@@ -236,6 +245,23 @@ mod tests {
         synced(log, &stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 1);
         let abort = EndTxn { producer_id: 5, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
         synced(log, &ValidBatch::marker(&abort, NOW), 1).1
+    }
+
+    #[test]
+    fn a_flush_that_begins_before_a_failure_is_noted_has_the_file_that_failed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = open(folder.path(), &config(&[]), CLEAN);
+        log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+        log.roll(NOW).expect("rolls");
+        let broken = Kind::TxnIndex.path(&log.folder, offset(0));
+        std::os::unix::fs::symlink(&broken, &broken).expect("links");
+        let first = log.closed_flush_job().expect("is fine").expect("one is closed");
+        let file = Arc::downgrade(&first.logs[0].1);
+        log.segments[0].cool();
+        let failed = first.run();
+        let second = log.flush_job().expect("is fine").expect("there is something");
+        assert!(file.ptr_eq(&Arc::downgrade(&second.logs[0].1)));
+        log.flushed(failed, NOW).expect_err("leads nowhere");
     }
 
     #[test]
@@ -312,7 +338,7 @@ mod tests {
         for errno in [libc::EMFILE, libc::ENFILE] {
             let source = io::Error::from_raw_os_error(errno);
             let result = Err(LogError::Io { path: folder.path().to_owned(), source });
-            assert!(log.flushed(FlushedTo { result, reach: Reach::All, shape: log.shape() }, NOW).is_err());
+            assert!(log.flushed(FlushedTo { result, _failed: Vec::new(), reach: Reach::All, shape: log.shape() }, NOW).is_err());
         }
         assert_eq!((log.is_poisoned(), log.recovery_point()), (false, offset(0)));
         let flushed = log.flush_job().expect("is fine").expect("there is something").run();

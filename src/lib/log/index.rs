@@ -9,21 +9,24 @@
 //! New entries gather in memory and go to the file a page at a time: the file may lag behind the log, and never leads it. Must never know
 //! what a batch is.
 
-use std::fs::OpenOptions;
+use std::cell::Cell;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::{ReadError, ReadFrom};
-use crate::os::{ReadMap, Uncached};
+use crate::os::{MAPPINGS, ReadMap, Scarce, Uncached};
 
 /// Entries of `N` bytes: those in the file, then those in memory.
 #[derive(Debug)]
 pub(super) struct IndexFile<const N: usize> {
     written: usize,
     tail: Vec<[u8; N]>,
-    map: OnceLock<ReadMap>,
+    map: OnceLock<Arc<ReadMap>>,
+    /// The last entry in the file, once it is known.
+    last: Cell<Option<[u8; N]>>,
 }
 
 /// `.index`
@@ -37,16 +40,16 @@ pub(super) type TxnIndex = IndexFile<34>;
 const TAIL_ENTRIES: usize = 512;
 
 /// All entries of an index, in order.
-#[derive(Clone, Copy)]
 pub(super) struct Entries<'a, const N: usize> {
-    file: &'a [[u8; N]],
-    tail: &'a [[u8; N]],
+    index: &'a IndexFile<N>,
+    /// Of its file, where that has any.
+    map: Option<Arc<ReadMap>>,
 }
 
 impl<const N: usize> IndexFile<N> {
     /// The index whose file has `bytes_len` bytes.
     pub(super) fn new(bytes_len: u64) -> IndexFile<N> {
-        IndexFile { written: usize::try_from(bytes_len).unwrap_or(0) / N, tail: Vec::new(), map: OnceLock::new() }
+        IndexFile { written: usize::try_from(bytes_len).unwrap_or(0) / N, tail: Vec::new(), map: OnceLock::new(), last: Cell::new(None) }
     }
 
     /// How many entries there are.
@@ -59,26 +62,37 @@ impl<const N: usize> IndexFile<N> {
         self.written
     }
 
-    /// The entries; maps the file where it has some and is not mapped yet.
+    /// The entries; maps the file where it has some and is not mapped yet. The map is kept for the next time, unless mappings are short.
     pub(super) fn entries(&self, path: impl FnOnce() -> PathBuf) -> io::Result<Entries<'_, N>> {
-        if self.written == 0 {
-            return Ok(Entries { file: &[], tail: &self.tail });
+        self.entries_within(&MAPPINGS, path)
+    }
+
+    fn entries_within(&self, mappings: &Scarce, path: impl FnOnce() -> PathBuf) -> io::Result<Entries<'_, N>> {
+        if self.written == 0 || self.map.get().is_some() {
+            return Ok(Entries { index: self, map: self.map.get().cloned() });
         }
-        let map = match self.map.get() {
-            Some(map) => map,
-            None => {
-                let map = ReadMap::open(&path(), self.written.next_power_of_two().max(TAIL_ENTRIES * 64) * N)?;
-                self.map.get_or_init(|| map)
-            }
-        };
-        let (file, _) = map.written(self.written * N).as_chunks();
-        Ok(Entries { file, tail: &self.tail })
+        let map = Arc::new(ReadMap::open(&path(), self.written.next_power_of_two().max(TAIL_ENTRIES * 64) * N)?);
+        if !mappings.are_short() {
+            self.map.get_or_init(|| Arc::clone(&map));
+        }
+        Ok(Entries { index: self, map: Some(map) })
+    }
+
+    /// The last entry. Nothing is mapped for it: it is asked of all segments of a node in one go, and by every log that is appended to.
+    pub(super) fn last(&self, path: impl FnOnce() -> PathBuf) -> io::Result<Option<[u8; N]>> {
+        if let Some(known) = self.tail.last().copied().or(self.last.get()) {
+            return Ok(Some(known));
+        }
+        let Some(before_count) = self.written.checked_sub(1) else { return Ok(None) };
+        let mut entry = [0; N];
+        File::open(path())?.read_exact_at(&mut entry, (before_count * N) as u64)?;
+        self.last.set(Some(entry));
+        Ok(Some(entry))
     }
 
     /// Before a search: [`ReadError::OnDisk`] where that could wait for the disk, and must not.
     pub(super) fn check_at_hand(&self, source: ReadFrom, path: impl Fn() -> PathBuf) -> Result<(), ReadError> {
-        let bytes_len = self.entries(&path)?.file.len() * N;
-        if source == ReadFrom::Disk || self.map.get().is_none_or(|map| map.is_in_memory(bytes_len)) {
+        if source == ReadFrom::Disk || self.entries(&path)?.map.as_ref().is_none_or(|map| map.is_in_memory(self.written * N)) {
             return Ok(());
         }
         Err(ReadError::OnDisk(Uncached::File(path())))
@@ -105,6 +119,7 @@ impl<const N: usize> IndexFile<N> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         file.write_all_at(self.tail.as_flattened(), (self.written * N) as u64)?;
         self.written += self.tail.len();
+        self.last.set(self.tail.last().copied());
         self.tail = Vec::new();
         // The map may be too small by now.
         if self.map.get().is_some_and(|map| map.capacity() < self.written * N) {
@@ -127,6 +142,7 @@ impl<const N: usize> IndexFile<N> {
             self.unmap();
             OpenOptions::new().write(true).create(true).truncate(false).open(path)?.set_len((count * N) as u64)?;
             self.written = count;
+            self.last.set(None);
         }
         self.tail.truncate(count - self.written);
         Ok(())
@@ -138,20 +154,23 @@ impl<const N: usize> IndexFile<N> {
     }
 }
 
-impl<'a, const N: usize> Entries<'a, N> {
+/// That it has one makes the compiler see to it that no map outlives the borrow of its index: a mapped file is never shortened.
+impl<const N: usize> Drop for Entries<'_, N> {
+    fn drop(&mut self) {}
+}
+
+impl<const N: usize> Entries<'_, N> {
     /// How many there are.
     pub(super) fn count(&self) -> usize {
-        self.file.len() + self.tail.len()
+        self.index.count()
     }
 
     /// The `i`th.
-    pub(super) fn get(&self, i: usize) -> Option<&'a [u8; N]> {
-        self.file.get(i).or_else(|| self.tail.get(i.wrapping_sub(self.file.len())))
-    }
-
-    /// The last one.
-    pub(super) fn last(&self) -> Option<&'a [u8; N]> {
-        self.count().checked_sub(1).and_then(|i| self.get(i))
+    pub(super) fn get(&self, i: usize) -> Option<&[u8; N]> {
+        match i.checked_sub(self.index.written) {
+            Some(in_tail) => self.index.tail.get(in_tail),
+            None => self.map.as_ref()?.written(self.index.written * N).as_chunks().0.get(i),
+        }
     }
 
     /// How many entries, counted from the first, satisfy `holds`, which is true up to some entry and false from there on.
@@ -165,7 +184,7 @@ impl<'a, const N: usize> Entries<'a, N> {
     }
 
     /// The last entry before the `i`th.
-    pub(super) fn before(&self, i: usize) -> Option<&'a [u8; N]> {
+    pub(super) fn before(&self, i: usize) -> Option<&[u8; N]> {
         i.checked_sub(1).and_then(|i| self.get(i))
     }
 }
@@ -254,6 +273,42 @@ mod tests {
         assert_eq!(TimeEntry::from_bytes(&TimeEntry { timestamp: -1, relative: 3 }.to_bytes()), TimeEntry { timestamp: -1, relative: 3 });
     }
 
+    /// One of which `count` entries are in the file, as a start finds it.
+    fn found(path: &Path, count: u8) -> OffsetIndex {
+        std::fs::write(path, (0..count).flat_map(|i| [i; 8]).collect::<Vec<_>>()).expect("writes");
+        OffsetIndex::new(u64::from(count) * 8)
+    }
+
+    #[test]
+    fn the_last_entry_is_known_without_a_map() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("0.index");
+        let mut index = found(&path, 3);
+        let last = |index: &OffsetIndex| index.last(|| path.clone()).expect("reads").map(|[i, ..]| i);
+        assert_eq!(last(&index), Some(2));
+        index.hold([3; 8]);
+        assert_eq!(last(&index), Some(3));
+        index.write(&path).expect("writes");
+        assert_eq!(last(&index), Some(3));
+        for (count, left) in [(2, Some(1)), (0, None)] {
+            index.truncate(count, &path).expect("cuts");
+            assert_eq!(last(&index), left);
+        }
+        assert!(index.map.get().is_none());
+    }
+
+    #[test]
+    fn where_mappings_are_short_none_outlasts_its_search() {
+        static NONE_LEFT: Scarce = Scarce::new(|| 0);
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("0.index");
+        let index = found(&path, 3);
+        for (mappings, is_kept) in [(&NONE_LEFT, false), (&MAPPINGS, true)] {
+            assert_eq!(index.entries_within(mappings, || path.clone()).expect("maps").get(1), Some(&[1; 8]));
+            assert_eq!(index.map.get().is_some(), is_kept);
+        }
+    }
+
     #[test]
     fn file_and_memory_are_one_row() {
         let folder = tempfile::tempdir().expect("a folder");
@@ -265,7 +320,7 @@ mod tests {
                 let entries = index.entries(|| path.clone()).expect("maps");
                 let at = entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative < i / 2);
                 assert_eq!(at, (i / 2) as usize);
-                assert_eq!(entries.last().map(OffsetEntry::from_bytes), Some(OffsetEntry { relative: i, position: i }));
+                assert_eq!(index.last(|| path.clone()).expect("reads"), Some(OffsetEntry { relative: i, position: i }.to_bytes()));
             }
         }
         index.truncate(70_001, &path).expect("cuts");

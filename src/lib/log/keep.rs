@@ -8,7 +8,7 @@ use super::error::io_at;
 use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
 use super::{Log, LogError, ReadFrom};
-use crate::os::{Appender, WriteBack, remove_tree, write_file};
+use crate::os::{Appender, DESCRIPTORS, WriteBack, remove_tree, write_file};
 use crate::types::files::LEADER_EPOCHS;
 use crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
@@ -161,6 +161,18 @@ impl Log {
         self.take_snapshot()
     }
 
+    /// To be called after the log was used from that offset on. Its files stay open until a housekeeping, and in a second thousands of partitions
+    /// or small segments come by: where descriptors are short, they are closed now. One that is busy enough to have room allocated ahead stays.
+    pub fn give_back_if_short(&mut self, from: Offset) {
+        if !DESCRIPTORS.are_short() || self.has_gathered() {
+            return;
+        }
+        self.appender.take_if(|appender| !appender.has_tail());
+        // Who is at the end of the log has opened no others, and there may be very many.
+        let first = if from < self.active_base() { 0 } else { self.segments.len() - 1 };
+        self.segments.iter_mut().skip(first).for_each(Segment::close_file);
+    }
+
     fn cool(&mut self) -> io::Result<()> {
         if let Some(mut appender) = self.appender.take()
             && !appender.shorten_tail()?
@@ -295,6 +307,7 @@ impl Log {
         if kept_to == Some(self.end) {
             self.roll(now).map_err(failed).inspect_err(|_| self.cut = Cut::Begun)?;
         }
+        self.give_back_if_short(self.end);
         Ok(self.end < noted)
     }
 
@@ -360,6 +373,7 @@ impl Log {
         self.forget_producers()?;
         self.move_gapless_note(None)?;
         self.cut = Cut::Done;
+        self.give_back_if_short(to);
         Ok(moved_back)
     }
 

@@ -234,6 +234,7 @@ impl Log {
             // A roll was cut short, and what is known of producers would go with the segment before. On a full disk the next roll has to do.
             let _ = log.take_snapshot();
         }
+        log.give_back_if_short(Offset::ZERO);
         Ok(log)
     }
 
@@ -449,6 +450,7 @@ impl Log {
         }
         if !last {
             segment.seal(&folder)?;
+            segment.cool();
         }
         Ok(())
     }

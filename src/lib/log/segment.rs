@@ -6,13 +6,14 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use super::error::ReadError;
 use super::index::{AbortedTxn, OffsetEntry, OffsetIndex, TimeEntry, TimeIndex, TxnIndex};
 use super::pieces::Pieces;
 use super::read::ReadFrom;
-use crate::os::{FileSlice, LogFile, Uncached};
+use crate::os::{DESCRIPTORS, FileSlice, LogFile, Uncached};
+use crate::types::limits::{SEGMENTS_OPEN_AT_ONCE_MAX, SEGMENTS_OPEN_WHILE_SHORT_MAX};
 use crate::types::{Offset, WallMs};
 use crate::wire::records::{BatchHeader, HEADER_LEN, RecordError};
 
@@ -80,12 +81,14 @@ pub(super) struct Segment {
     pub(super) bytes_found: u64,
     youngest: OnceLock<Option<Youngest>>,
     file: OnceLock<Arc<LogFile>>,
+    /// The file that it has let go of, while somebody still has it: whoever sends from it has to be known to a cut.
+    lent: Weak<LogFile>,
     bytes_since_entry: u64,
     /// The newest batches, so that readers at the end of the log need no look at the file.
     recent: VecDeque<Found>,
     /// The batch before which the last read ended: whoever reads on begins there.
     following: Cell<Option<Found>>,
-    /// How far the file was given to consumers and to compaction, who may still be reading it.
+    /// How far the file was given to consumers, who may still be reading it.
     given: Cell<u64>,
     /// The same of replicas and other readers, who get what is not committed, too; and what their slices hold.
     leased: (Cell<u64>, Arc<()>),
@@ -156,6 +159,7 @@ impl Segment {
             bytes_found: lens.log,
             youngest: OnceLock::new(),
             file: OnceLock::new(),
+            lent: Weak::new(),
             bytes_since_entry: 0,
             recent: VecDeque::new(),
             following: Cell::new(None),
@@ -176,19 +180,35 @@ impl Segment {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
+        let file = self.file_open(folder)?;
+        Ok(self.file.get_or_init(|| file))
+    }
+
+    /// The same for a look, which one request or a start may take at all segments: where descriptors are short it is not kept open for that.
+    fn file_for_now(&self, folder: &Path) -> io::Result<Arc<LogFile>> {
+        if self.file.get().is_none() && DESCRIPTORS.are_short() { self.file_open(folder) } else { self.file(folder).cloned() }
+    }
+
+    fn file_open(&self, folder: &Path) -> io::Result<Arc<LogFile>> {
+        if let Some(file) = self.lent.upgrade() {
+            return Ok(file);
+        }
         let path = Kind::Log.path(folder, self.base);
-        let file = if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_again(&path) }?;
-        Ok(self.file.get_or_init(|| Arc::new(file)))
+        if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_again(&path) }.map(Arc::new)
+    }
+
+    /// Lets go of the open file, which is closed with whoever has it last.
+    pub(super) fn close_file(&mut self) {
+        if let Some(file) = self.file.take().filter(|file| 1 < Arc::strong_count(file)) {
+            self.lent = Arc::downgrade(&file);
+        }
     }
 
     /// Lets go of what a segment that nobody reads can do without: the open file and the mapped indexes.
     pub(super) fn cool(&mut self) {
         self.recent = VecDeque::new();
         self.following.set(None);
-        // Whoever still sends from it has to be known to a cut.
-        if self.file.get().is_some_and(|file| Arc::strong_count(file) == 1) {
-            self.file = OnceLock::new();
-        }
+        self.close_file();
         self.offsets.unmap();
         self.times.unmap();
         self.aborted.unmap();
@@ -235,8 +255,8 @@ impl Segment {
 
     /// Where the batch of the last index entry begins, if it is there and whole; else 0.
     pub(super) fn last_indexed(&self, pieces: &mut Pieces<'_>, folder: &Path) -> io::Result<u64> {
-        let entries = self.offsets.entries(|| Kind::Index.path(folder, self.base))?;
-        let Some(entry) = entries.last().map(OffsetEntry::from_bytes) else { return Ok(0) };
+        let last = self.offsets.last(|| Kind::Index.path(folder, self.base))?;
+        let Some(entry) = last.as_ref().map(OffsetEntry::from_bytes) else { return Ok(0) };
         let position = u64::from(entry.position);
         let batch = pieces.batch_at(position)?;
         let last = (self.base + crate::types::RecordCount::new(i64::from(entry.relative))).get();
@@ -253,9 +273,10 @@ impl Segment {
         let keep =
             if position == 0 { 0 } else { entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) <= position) };
         let last = entries.before(keep).map(|entry| OffsetEntry::from_bytes(entry).relative);
-        let entries = self.times.entries(|| times.clone())?;
-        let keep_times = last.map_or(0, |last| entries.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last));
-        let next = entries.get(keep_times).map(TimeEntry::from_bytes);
+        let timed = self.times.entries(|| times.clone())?;
+        let keep_times = last.map_or(0, |last| timed.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last));
+        let next = timed.get(keep_times).map(TimeEntry::from_bytes);
+        drop((entries, timed));
         let next = next.map(|entry| Youngest { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
         let keep_times = keep_times + usize::from(next.map_or(Ok(false), is_true)?);
         self.offsets.truncate(keep, &index)?;
@@ -280,7 +301,7 @@ impl Segment {
             file.set_bytes_len(position)?;
         } else {
             copy_head(&file, position, &Kind::Log.path(folder, self.base))?;
-            self.file = OnceLock::new();
+            (self.file, self.lent) = (OnceLock::new(), Weak::new());
         }
         self.given.set(self.given.get().min(position));
         leased.set(leased.get().min(position));
@@ -345,7 +366,7 @@ impl Segment {
         let Some(youngest) = youngest else { return };
         let base = self.base;
         let path = || Kind::TimeIndex.path(folder, base);
-        let last = self.times.entries(path).ok().and_then(|entries| entries.last().map(TimeEntry::from_bytes));
+        let last = self.times.last(path).ok().flatten().as_ref().map(TimeEntry::from_bytes);
         let Ok(relative) = u32::try_from((youngest.offset - self.base).get()) else { return };
         if last.is_none_or(|last| last.timestamp < youngest.timestamp && last.relative <= relative) {
             self.times.push(TimeEntry { timestamp: youngest.timestamp, relative }.to_bytes(), path);
@@ -365,8 +386,8 @@ impl Segment {
         if let Some(youngest) = self.youngest.get() {
             return Ok(*youngest);
         }
-        let entries = self.times.entries(|| Kind::TimeIndex.path(folder, self.base))?;
-        let last = entries.last().map(TimeEntry::from_bytes).filter(|entry| 0 <= entry.timestamp);
+        let last = self.times.last(|| Kind::TimeIndex.path(folder, self.base))?;
+        let last = last.as_ref().map(TimeEntry::from_bytes).filter(|entry| 0 <= entry.timestamp);
         let youngest = last.map(|entry| Youngest { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
         Ok(*self.youngest.get_or_init(|| youngest))
     }
@@ -488,7 +509,7 @@ impl Segment {
     pub(super) fn places<'a>(&'a self, position: u64, folder: &Path) -> io::Result<Places<'a>> {
         Ok(Places {
             segment: self,
-            file: self.file(folder)?,
+            file: self.file_for_now(folder)?,
             source: ReadFrom::Disk,
             position,
             chunk: Vec::new(),
@@ -548,6 +569,11 @@ impl Segment {
     }
 }
 
+/// Whether a job that has so many segments open may take one more.
+pub(super) fn may_open_another(open_count: usize) -> bool {
+    open_count < if DESCRIPTORS.are_short() { SEGMENTS_OPEN_WHILE_SHORT_MAX } else { SEGMENTS_OPEN_AT_ONCE_MAX }
+}
+
 /// Makes a new file at `path` of the first `bytes_len` bytes of `file`.
 fn copy_head(file: &LogFile, bytes_len: u64, path: &Path) -> io::Result<()> {
     let mut aside = path.as_os_str().to_owned();
@@ -577,7 +603,7 @@ fn copy_bytes(file: &LogFile, bytes_len: u64, to: &Path) -> io::Result<()> {
 /// Walks over the batches of a segment, reading a page of the file at a time, or a header where they are larger than that.
 pub(super) struct Places<'a> {
     segment: &'a Segment,
-    file: &'a Arc<LogFile>,
+    file: Arc<LogFile>,
     source: ReadFrom,
     position: u64,
     chunk: Vec<u8>,
@@ -610,7 +636,7 @@ impl Places<'_> {
             if self.source == ReadFrom::Disk {
                 self.file.read_at(self.position, &mut self.chunk)?;
             } else if !self.file.read_cached_at(self.position, &mut self.chunk)? {
-                let (file, bytes_len) = (Arc::clone(self.file), left.min(LOADED_BYTES));
+                let (file, bytes_len) = (Arc::clone(&self.file), left.min(LOADED_BYTES));
                 return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len, lease: None })));
             }
         }

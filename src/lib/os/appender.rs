@@ -22,6 +22,7 @@ use nix::fcntl::{FallocateFlags, posix_fallocate};
 use nix::sys::uio::pwritev;
 
 use super::durable::is_unsupported;
+use super::scarce::{Held, MAPPINGS, Scarce};
 use super::{FullLen, LogFile};
 
 /// The largest window, in bytes.
@@ -69,6 +70,8 @@ pub struct Appender {
     windows_end: u64,
     /// Whether there may be windows at all.
     has_windows: bool,
+    /// While they are short, a file that has no window gets none.
+    mappings: &'static Scarce,
     /// From where on writes are padded; `None` where the file system has nothing of it.
     pads_from: Option<u64>,
     /// How far the last padding reached.
@@ -119,6 +122,7 @@ impl Ahead {
 struct Window {
     map: MmapMut,
     start: u64,
+    _counted: Held,
 }
 
 impl Window {
@@ -143,7 +147,7 @@ impl Window {
             // Only a hint: a page that was not mapped now is mapped by the append.
             let _ = map.advise_range(Advice::PopulateWrite, skipped, len - skipped);
         }
-        Ok(Window { map, start })
+        Ok(Window { map, start, _counted: MAPPINGS.hold() })
     }
 
     fn end(&self) -> u64 {
@@ -211,6 +215,7 @@ impl Appender {
         Appender {
             file,
             has_windows,
+            mappings: &MAPPINGS,
             pads_from,
             padded: end,
             end,
@@ -245,6 +250,11 @@ impl Appender {
         self.end
     }
 
+    /// Whether the file may reach beyond its end: then [`Appender::cut_tail`] has something to do.
+    pub fn has_tail(&self) -> bool {
+        self.file.bytes_len().ok() != Some(self.end)
+    }
+
     /// Whether it holds a window, and so memory and preallocated space.
     #[cfg(test)]
     pub fn has_window(&self) -> bool {
@@ -271,7 +281,8 @@ impl Appender {
         }
         self.by_window = false;
         let is_cold = self.singles < COLD_APPENDS;
-        let written = if reserved || is_cold || !self.has_windows || PWRITE_BYTES_MIN <= bytes_len || self.windows_end < end {
+        let may_map = self.has_windows && (self.window.is_some() || !self.mappings.are_short());
+        let written = if reserved || is_cold || !may_map || PWRITE_BYTES_MIN <= bytes_len || self.windows_end < end {
             self.append_pwrite(parts, end)
         } else {
             self.by_window = true;

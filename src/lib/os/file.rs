@@ -15,6 +15,7 @@ use nix::sys::sendfile::sendfile64;
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use super::durable::is_unsupported;
+use super::scarce::{DESCRIPTORS, Held};
 
 /// An open file. It stays readable for whoever holds it, after it was renamed or deleted too.
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub struct LogFile {
     sync_failed: RwLock<AtomicBool>,
     /// The page in which the last read without waiting began, until somebody has asked for that; counted from 1, 0 for none.
     page_read: AtomicU64,
+    _counted: Held,
 }
 
 impl LogFile {
@@ -38,7 +40,7 @@ impl LogFile {
     }
 
     fn of(file: File) -> LogFile {
-        LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0) }
+        LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0), _counted: DESCRIPTORS.hold() }
     }
 
     /// Its length on disk, in bytes, preallocated ones included.

@@ -9,11 +9,13 @@ use memmap2::{Mmap, MmapOptions};
 use nix::libc::mincore;
 
 use super::PAGE_BYTES;
+use super::scarce::{Held, MAPPINGS};
 
 /// The first `capacity` bytes of a file, mapped before they exist: those that were written can be read without a call.
 #[derive(Debug)]
 pub struct ReadMap {
     map: Mmap,
+    _counted: Held,
 }
 
 impl ReadMap {
@@ -24,7 +26,7 @@ impl ReadMap {
         // only by appending, and it never shortens them while a map exists: their owner drops the map before it cuts. Bytes past the
         // end of the file are never touched, because `written` takes the length that the owner knows to be in the file.
         let map = unsafe { MmapOptions::new().len(capacity.max(1)).map(&file)? };
-        Ok(ReadMap { map })
+        Ok(ReadMap { map, _counted: MAPPINGS.hold() })
     }
 
     /// Brings the file at `path` to where maps of it find it, and blocks while the disk reads. To read it would not do: ZFS has another cache

@@ -11,6 +11,7 @@ mod listener;
 mod map;
 mod memory;
 mod owner;
+mod scarce;
 mod socket;
 mod space;
 
@@ -27,6 +28,7 @@ pub use listener::{accept_unpaced, inherited_listener, listen_again, stop_listen
 pub use map::ReadMap;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use owner::{check_not_planted, make_private};
+pub use scarce::{DESCRIPTORS, Held, MAPPINGS, Scarce};
 #[cfg(test)]
 pub use socket::packets_sent;
 pub use socket::unsent_bytes;

@@ -61,6 +61,10 @@ pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
 pub const ANSWER_BYTES_AT_ONCE: usize = 64 << 20;
 /// Segments that retention takes out of a log under one hold of its lock: each has five files to be renamed.
 pub const SEGMENTS_REMOVED_AT_ONCE_MAX: usize = 64;
+/// Closed segments that one sync, or one step of a compaction, has open: a log may have more of them than the process has descriptors.
+pub const SEGMENTS_OPEN_AT_ONCE_MAX: usize = 32;
+/// The same where descriptors are short.
+pub const SEGMENTS_OPEN_WHILE_SHORT_MAX: usize = 4;
 /// Memory that one compaction run has for keys whatever is set, in bytes (the least that Kafka takes while it runs).
 pub const COMPACTION_KEYS_BYTES_MIN: usize = 1 << 20;
 

@@ -46,6 +46,8 @@ struct Open {
 struct Entry {
     id: u64,
     connections: Arc<Connections>,
+    /// Logs make room for it.
+    _counted: os::Held,
 }
 
 impl Connections {
@@ -77,7 +79,7 @@ impl Connections {
         open.last_id += 1;
         let id = open.last_id;
         open.sockets.insert(id, (from, Arc::clone(stream)));
-        Some(Entry { id, connections: Arc::clone(self) })
+        Some(Entry { id, connections: Arc::clone(self), _counted: os::DESCRIPTORS.hold() })
     }
 }
 

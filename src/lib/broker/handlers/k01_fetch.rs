@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::access::AclOperation;
 use crate::log::{ReadError, ReadFrom};
-use crate::os::{FileSlice, SENDFILE_BYTES_MIN, Uncached};
+use crate::os::{DESCRIPTORS, FileSlice, SENDFILE_BYTES_MIN, Uncached};
 use crate::replica::Refusal;
 use crate::types::limits::LOADED_PARTITIONS_MAX;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
@@ -38,6 +38,8 @@ const REPLICA_WAIT_MS_MIN: i32 = 100;
 const CURRENT_LEADER_VERSION: i16 = 16;
 /// Of one answer no more than this is copied, however many partitions have a little: what a client does not read lies in memory until it does.
 const COPIED_BYTES_MAX: usize = 1 << 20;
+/// Where descriptors are very short, an answer is full with the records of so many partitions: it keeps the file of each open.
+const FILES_WHILE_SHORT_MAX: usize = 4;
 /// What an aborted transaction takes of an answer.
 const ABORTED_BYTES: usize = 16;
 
@@ -272,7 +274,7 @@ impl Fetch {
         let parts = Vec::with_capacity(wanted.len());
         let hopeful = self.context.round.as_ref().is_some_and(|round| round.has_idle);
         let mut tried = Tried { parts, bytes_len: 0, urgent: false, hopeful, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
-        let throttle = self.throttle();
+        let (throttle, mut files_count) = (self.throttle(), 0);
         for (topic, asked) in wanted {
             let mut is_throttled = false;
             let part = match self.find(table, topic, asked.partition) {
@@ -284,11 +286,10 @@ impl Fetch {
                 Ok(partition) => {
                     tried.hopeful = true;
                     let mut ask = self.ask(asked, tried.bytes_len);
-                    if let Some(throttle) = &throttle {
-                        is_throttled = partition.is_throttled(self.cx.node.id(), throttle.follower);
-                        if is_throttled && throttle.is_over {
-                            (ask.bytes_max, ask.first_batch_always) = (0, false);
-                        }
+                    is_throttled = throttle.as_ref().is_some_and(|throttle| partition.is_throttled(self.cx.node.id(), throttle.follower));
+                    let is_held_back = is_throttled && throttle.as_ref().is_some_and(|throttle| throttle.is_over);
+                    if is_held_back || (FILES_WHILE_SHORT_MAX <= files_count + tried.on_disk.len() && DESCRIPTORS.are_very_short()) {
+                        (ask.bytes_max, ask.first_batch_always) = (0, false);
                     }
                     match self.attempt_read(partition, ask, &mut tried) {
                         Ok(got) => match self.nearer(partition, asked.fetch_offset) {
@@ -310,6 +311,7 @@ impl Fetch {
                     // Waiting would not make the answer larger.
                     tried.urgent |= got.has_more && !is_throttled;
                     let bytes_len = got.slice.as_ref().map_or(0, |slice| slice.bytes_len);
+                    files_count += usize::from(got.slice.is_some());
                     // One small batch may lie amid a thousand aborted transactions, and be asked for any number of times.
                     tried.bytes_len += bytes_len + got.aborted.as_ref().map_or(0, |aborted| aborted.len() * ABORTED_BYTES);
                     tried.throttled_len += if is_throttled { bytes_len } else { 0 };
@@ -439,6 +441,8 @@ impl Fetch {
                 drop(parked);
                 return self.answer(tried);
             }
+            // It has files open.
+            drop(tried);
             tokio::select! {
                 () = waiter.woken() => (),
                 () = &mut timer => (),

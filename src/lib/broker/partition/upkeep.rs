@@ -55,10 +55,14 @@ impl Partition {
         state.log.as_mut().map_or(Ok(None), |log| log.retain(now, high_watermark, retention))
     }
 
-    /// Brings the closed segments to the disk, on this thread.
+    /// Brings the segments that are closed by now to the disk, on this thread.
     pub fn flush_closed(&self, now: WallMs) -> Result<(), LogError> {
-        let job = self.with_log(Log::closed_flush_job).transpose()?.flatten();
-        job.map_or(Ok(()), |job| self.flush(job, now))
+        let mut end = None;
+        let mut next = |log: &Log| if log.sealed_end() < *end.get_or_insert(log.active_base()) { log.closed_flush_job() } else { Ok(None) };
+        while let Some(job) = self.with_log(&mut next).transpose()?.flatten() {
+            self.flush(job, now)?;
+        }
+        Ok(())
     }
 
     /// Waits until no other request has the partition synced.
@@ -66,10 +70,18 @@ impl Partition {
         self.flushing.lock().await
     }
 
-    /// Brings all that was appended to the disk, on this thread, and returns whether it is there.
+    /// Brings all that was appended by now to the disk, on this thread, and returns whether it is there.
     pub fn flush_all(&self, now: WallMs) -> bool {
-        let Some(Ok(job)) = self.with_log(Log::flush_job) else { return false };
-        job.is_none_or(|job| self.flush(job, now).is_ok())
+        let Some(end) = self.with_log(Log::end) else { return false };
+        loop {
+            let Some(Ok(job)) = self.with_log(Log::flush_job) else { return false };
+            let Some(job) = job else { return true };
+            let is_last = end <= job.upto();
+            let is_synced = self.flush(job, now).is_ok();
+            if is_last || !is_synced {
+                return is_synced;
+            }
+        }
     }
 
     /// Runs a flush on this thread and takes note of it.

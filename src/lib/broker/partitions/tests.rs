@@ -261,6 +261,21 @@ fn many_segments_go_in_one_round_and_few_under_one_hold_of_the_lock() {
     assert_eq!(segments_count(), 1);
 }
 
+#[test]
+fn many_segments_are_synced_by_one_call_and_few_by_one_job() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let append = || (0..25).flat_map(|_| append_keyed(&partition, &clock)).last().expect("some");
+    let last = append();
+    let job = partition.with_log(Log::flush_job).expect("is open").expect("is sound").expect("is due");
+    assert!(job.upto() < last);
+    partitions.flush_closed(&clock).expect("syncs");
+    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last)));
+    let last = append();
+    assert!(partition.flush_all(clock.wall()));
+    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last.next())));
+}
+
 /// After a sync that failed the kernel may have dropped what it could not write, and say that all is well when it is asked again.
 #[test]
 fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {

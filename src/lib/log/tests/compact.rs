@@ -87,6 +87,21 @@ fn retention_beside_a_compaction_does_not_have_it_begin_anew() {
     assert!(log.compact_job(NOW, log.end()).expect("a job").is_none());
 }
 
+/// It may be put back, and a tombstone behind it would be gone by then.
+#[test]
+fn nothing_is_compacted_while_a_segment_is_missing() {
+    for missing in 0..3 {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut log = overwritten(folder.path());
+        let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
+        let path = Kind::Log.path(log.folder(), offset(missing));
+        std::fs::remove_file(&path).expect("removes");
+        let error = job.run(|made| log.compacted(made)).expect_err("lacks one");
+        assert!(matches!(error, LogError::Io { path: named, .. } if named == path));
+        assert_eq!((log.segments_count(), log.cleaned_to()), (4, Offset::ZERO));
+    }
+}
+
 /// The index by time may not have reached the disk. An empty one hides its segment.
 #[test]
 fn compacted_records_are_found_by_time_after_a_power_cut() {

@@ -39,9 +39,25 @@ fn maps_and_writes_meet_in_one_file() {
     assert_eq!(content(appender.file(), appender.end()), want);
 }
 
+#[test]
+fn where_mappings_are_short_a_file_keeps_its_window_and_gets_no_first_one() {
+    static NONE_LEFT: Scarce = Scarce::new(|| 0);
+    let folders = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let [mut early, mut late] = folders.each_ref().map(appender);
+    let append = |appender: &mut Appender| (0..100).for_each(|_| appender.append(&[&[7; 10_000]]).expect("appends"));
+    append(&mut early);
+    for appender in [&mut early, &mut late] {
+        appender.mappings = &NONE_LEFT;
+        append(appender);
+    }
+    assert_eq!([early.by_window, late.has_window()], [true, false]);
+    assert_eq!(content(late.file(), late.end()), vec![7; 1_000_000]);
+}
+
 /// Appends until there is a job to do.
 fn busy(appender: &mut Appender) -> PrefaultJob {
     loop {
+        assert!(appender.end() < 8 * WINDOW_BYTES_MAX, "none comes");
         appender.append(&[&[7; 10_000]]).expect("appends");
         if let Some(job) = appender.prefault_job() {
             return job;

@@ -1,0 +1,158 @@
+//! More segments, or more partitions, than a node may have open files: they are written, read, synced, compacted and opened again like others.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use klog::wire::codec::Records;
+use klog::wire::records::{BatchBuilder, BatchOptions};
+
+use crate::cli_records::ok;
+use crate::raw::Raw;
+use crate::support::{LONG, Node, until};
+
+const DESCRIPTORS_MAX: usize = 256;
+const SEGMENTS_COUNT: i64 = 400;
+
+fn node(data: &Path, arguments: &[&str]) -> Node {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("ulimit -n {DESCRIPTORS_MAX} && exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_klog")]);
+    Node::open_through(command, data, arguments)
+}
+
+/// One batch for each of the first partitions. All have one key, and are too young for a segment with the offset before.
+fn request(partitions_count: i32, offset: i64, value: &[u8]) -> ProduceRequest {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(1_700_000_000_000 + 2000 * offset, Some(b"k"), Some(value), &[]).unwrap();
+    let records = Records::Here(builder.finish().into());
+    let partition_data = (0..partitions_count).map(|index| RequestPartitionData { index, records: records.clone() }).collect();
+    let topic_data = vec![RequestTopicData { name: "t".to_owned(), partition_data, ..RequestTopicData::default() }];
+    ProduceRequest { acks: 1, timeout_ms: 10_000, topic_data, ..ProduceRequest::default() }
+}
+
+fn produce(raw: &mut Raw, offset: i64) {
+    let answer = raw.call(9, &request(1, offset, offset.to_string().as_bytes()));
+    let answer = &answer.responses[0].partition_responses[0];
+    assert_eq!((answer.error_code, answer.base_offset), (0, offset), "{:?}", answer.error_message);
+}
+
+fn fill(node: &Node) {
+    ok(node, &["topic", "create", "t", "-c", "segment.ms=1000", "-c", "retention.ms=-1"], b"");
+    let mut raw = Raw::connect(node.address()).unwrap();
+    (0..SEGMENTS_COUNT).for_each(|offset| produce(&mut raw, offset));
+    assert_eq!(segments_count(node.data()), SEGMENTS_COUNT);
+}
+
+/// The folder of a node that was killed before it had noted any of its segments as synced.
+fn killed() -> tempfile::TempDir {
+    let data = tempfile::tempdir().unwrap();
+    let mut node = Node::open(data.path(), &["--set", "log.flush.offset.checkpoint.interval.ms=3600000"]);
+    fill(&node);
+    node.kill();
+    data
+}
+
+fn segments_count(data: &Path) -> i64 {
+    let files = fs::read_dir(data.join("t-0")).unwrap().flatten();
+    files.filter(|file| file.path().extension().is_some_and(|ending| ending == "log")).count().try_into().unwrap()
+}
+
+fn values(node: &Node) -> Vec<i64> {
+    String::from_utf8(ok(node, &["consume", "t", "-e"], b"")).unwrap().lines().map(|line| line.parse().unwrap()).collect()
+}
+
+fn assert_never_lacked_files(node: &Node) {
+    assert!(!node.stderr().contains("Too many open files"), "{}", node.stderr());
+}
+
+#[test]
+fn they_are_written_and_read() {
+    let data = tempfile::tempdir().unwrap();
+    let node = node(data.path(), &[]);
+    fill(&node);
+    assert!(values(&node).into_iter().eq(0..SEGMENTS_COUNT));
+    assert_never_lacked_files(&node);
+}
+
+#[test]
+fn after_a_kill_they_are_synced_and_read() {
+    let data = killed();
+    let node = node(data.path(), &["--set", "log.flush.offset.checkpoint.interval.ms=100"]);
+    let (noted, all) = (data.path().join("recovery-point-offset-checkpoint"), format!("t 0 {}\n", SEGMENTS_COUNT - 1));
+    until("the closed ones are synced", LONG, || fs::read_to_string(&noted).is_ok_and(|text| text.contains(&all)).then_some(()));
+    assert!(values(&node).into_iter().eq(0..SEGMENTS_COUNT));
+    assert_never_lacked_files(&node);
+}
+
+#[test]
+fn a_write_that_waits_for_the_disk_gets_its_answer() {
+    let data = killed();
+    let node = node(data.path(), &["--set", "log.flush.interval.messages=1"]);
+    produce(&mut Raw::connect(node.address()).unwrap(), SEGMENTS_COUNT);
+    assert_never_lacked_files(&node);
+}
+
+#[test]
+fn they_are_compacted() {
+    let data = killed();
+    let node = node(data.path(), &["--set", "log.cleaner.backoff.ms=100"]);
+    ok(
+        &node,
+        &["topic", "config", "set", "t", "cleanup.policy=compact", "min.cleanable.dirty.ratio=0", "max.compaction.lag.ms=3600000"],
+        b"",
+    );
+    until("they are merged", LONG, || (segments_count(data.path()) < SEGMENTS_COUNT / 2).then_some(()));
+    until("old values are gone", LONG, || values(&node).iter().all(|value| SEGMENTS_COUNT - 2 <= *value).then_some(()));
+    assert_eq!(values(&node).last(), Some(&(SEGMENTS_COUNT - 1)));
+    assert_never_lacked_files(&node);
+}
+
+/// As after a power cut.
+#[test]
+fn a_start_that_has_to_look_at_all_of_them_leaves_few_open() {
+    let data = killed();
+    let epochs = data.path().join("t-0/leader-epoch-checkpoint");
+    fs::write(&epochs, "").unwrap();
+    fs::remove_file(data.path().join("klog-boot")).unwrap();
+    let node = node(data.path(), &[]);
+    assert!(values(&node).into_iter().eq(0..SEGMENTS_COUNT));
+    assert_eq!(fs::read_to_string(&epochs).unwrap(), "0\n1\n0 0\n");
+    assert_never_lacked_files(&node);
+}
+
+#[test]
+fn as_many_partitions_are_written_and_read_beside_many_clients() {
+    let data = tempfile::tempdir().unwrap();
+    let node = node(data.path(), &["--set", "num.partitions=400"]);
+    let _clients: Vec<_> = (0..DESCRIPTORS_MAX / 2).map(|_| Raw::connect(node.address()).unwrap()).collect();
+    let keyed: String = (0..3000).map(|number| format!("{number}:{number}\n")).collect();
+    ok(&node, &["produce", "t", "-K", ":"], keyed.as_bytes());
+    let mut read = values(&node);
+    read.sort_unstable();
+    assert!(read.into_iter().eq(0..3000));
+    node.has_said("a higher ulimit -Hn ends that");
+    assert_never_lacked_files(&node);
+}
+
+/// Whether nothing lies in a socket to or from the node's port.
+fn has_read_all(node: &Node) -> bool {
+    let (sockets, port) = (fs::read_to_string("/proc/net/tcp").unwrap(), format!("0100007F:{:04X} ", node.port()));
+    sockets.lines().filter(|line| line.contains(&port)).all(|line| line.split_whitespace().nth(4) == Some("00000000:00000000"))
+}
+
+/// Batches of this size wait for the next request, where that has come with the end of theirs.
+#[test]
+fn batches_that_could_be_written_together_leave_no_files_open() {
+    let data = tempfile::tempdir().unwrap();
+    let node = node(data.path(), &[]);
+    ok(&node, &["topic", "create", "t", "-p", "400"], b"");
+    let mut raw = Raw::connect(node.address()).unwrap();
+    let (frames, _) = raw.frames(9, &[request(400, 0, &[b'x'; 5000]), request(1, 0, b"x")]);
+    let (most, rest) = frames.split_at(frames.len() - 1000);
+    raw.send_bytes(most).unwrap();
+    until("the node has read that", LONG, || has_read_all(&node).then_some(()));
+    raw.send_bytes(rest).unwrap();
+    let (_, answer) = raw.read::<ProduceRequest>(9).unwrap().unwrap();
+    assert!(answer.responses[0].partition_responses.iter().all(|answer| answer.error_code == 0), "{}", node.stderr());
+}
