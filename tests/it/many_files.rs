@@ -156,3 +156,18 @@ fn batches_that_could_be_written_together_leave_no_files_open() {
     let (_, answer) = raw.read::<ProduceRequest>(9).unwrap().unwrap();
     assert!(answer.responses[0].partition_responses.iter().all(|answer| answer.error_code == 0), "{}", node.stderr());
 }
+
+/// It gets many batches of each partition at once, as one that is busy does.
+#[test]
+fn a_follower_catches_up_in_as_many_partitions() {
+    let temporary = tempfile::tempdir().unwrap();
+    let inner = "set -e; klog topic create t -p 400 -r 3; klog cluster kill 3
+        for round in $(seq 10); do seq 3000 | sed 's/$/:x/' | klog produce t -K :; done
+        klog cluster start 3; klog topic config set t min.insync.replicas=3; seq 3000 | sed 's/$/:x/' | klog produce t -K :
+        klog cluster logs 3";
+    let script = format!(r#"ulimit -n {DESCRIPTORS_MAX}; exec "$0" cluster run -n 3 -- sh -c "$1""#);
+    let mut command = assert_cmd::Command::new("sh");
+    command.args(["-c", &script, env!("CARGO_BIN_EXE_klog"), inner]).env("TMPDIR", temporary.path());
+    let said = String::from_utf8(command.timeout(LONG).assert().success().get_output().stdout.clone()).unwrap();
+    assert!(said.contains("ready on") && !said.contains("Too many open files"), "{said}");
+}

@@ -22,7 +22,7 @@ use nix::fcntl::{FallocateFlags, posix_fallocate};
 use nix::sys::uio::pwritev;
 
 use super::durable::is_unsupported;
-use super::scarce::{Held, MAPPINGS, Scarce};
+use super::scarce::{DESCRIPTORS, Held, MAPPINGS, Scarce};
 use super::{FullLen, LogFile};
 
 /// The largest window, in bytes.
@@ -70,8 +70,8 @@ pub struct Appender {
     windows_end: u64,
     /// Whether there may be windows at all.
     has_windows: bool,
-    /// While they are short, a file that has no window gets none.
-    mappings: &'static Scarce,
+    /// While one of these is short, a file that has no window gets none: it would keep the file open, too.
+    needs: [&'static Scarce; 2],
     /// From where on writes are padded; `None` where the file system has nothing of it.
     pads_from: Option<u64>,
     /// How far the last padding reached.
@@ -215,7 +215,7 @@ impl Appender {
         Appender {
             file,
             has_windows,
-            mappings: &MAPPINGS,
+            needs: [&MAPPINGS, &DESCRIPTORS],
             pads_from,
             padded: end,
             end,
@@ -281,7 +281,7 @@ impl Appender {
         }
         self.by_window = false;
         let is_cold = self.singles < COLD_APPENDS;
-        let may_map = self.has_windows && (self.window.is_some() || !self.mappings.are_short());
+        let may_map = self.has_windows && (self.window.is_some() || !self.needs.iter().any(|scarce| scarce.are_short()));
         let written = if reserved || is_cold || !may_map || PWRITE_BYTES_MIN <= bytes_len || self.windows_end < end {
             self.append_pwrite(parts, end)
         } else {

@@ -47,7 +47,7 @@ fn where_mappings_are_short_a_file_keeps_its_window_and_gets_no_first_one() {
     let append = |appender: &mut Appender| (0..100).for_each(|_| appender.append(&[&[7; 10_000]]).expect("appends"));
     append(&mut early);
     for appender in [&mut early, &mut late] {
-        appender.mappings = &NONE_LEFT;
+        appender.needs[0] = &NONE_LEFT;
         append(appender);
     }
     assert_eq!([early.by_window, late.has_window()], [true, false]);
