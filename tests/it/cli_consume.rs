@@ -8,10 +8,12 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::records::{BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::between::Watched;
 use crate::cli_records::{check, klog, lines, ok};
 use crate::support::{LONG, Node, ending_signals, until};
 
@@ -426,13 +428,16 @@ fn a_reader_up_to_an_end_outlives_no_cluster() {
 
 /// Merges 10 and 20 of one partition with 30 of another. The fetch of 20 takes `wait_ms`, as over a slow link: the node waits for more bytes than
 /// there are.
-fn merged_slowly(wait_ms: u32, flags: &str) -> std::process::Output {
-    let node = Node::start();
-    ok(&node, &["topic", "create", "t", "-p", "3"], b"");
-    timed(&node, "0", &[10, 20]);
-    timed(&node, "1", &[30]);
+fn merged_slowly(wait_ms: i32, flags: &str) -> std::process::Output {
+    let watched = Watched::start();
+    let node = &watched.node;
+    ok(node, &["topic", "create", "t", "-p", "3"], b"");
+    timed(node, "0", &[10, 20]);
+    timed(node, "1", &[30]);
+    // A reader that has just come to the end of the other partition would ask for an answer at once.
+    (0..2).for_each(|_| watched.changes(move |fetch: &mut FetchRequest| fetch.max_wait_ms = wait_ms));
     let slow = format!("-X max.partition.fetch.bytes=100 -X fetch.min.bytes=10000 -X fetch.max.wait.ms={wait_ms}");
-    klog(&node, &format!("consume t --order time {flags} {slow}").split(' ').collect::<Vec<_>>(), b"")
+    klog(node, &format!("consume t --order time {flags} {slow}").split(' ').collect::<Vec<_>>(), b"")
 }
 
 #[test]
