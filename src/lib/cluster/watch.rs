@@ -64,17 +64,19 @@ impl Watch {
     pub fn look(&mut self) -> Vec<Change> {
         let Ok(Some(mut state)) = self.home.read() else { return Vec::new() };
         // Race: `klog cluster kill` writes down what it wants and then kills. Between our reading of the file and our look at the process both
-        // may have happened; so the file is read again once an end is seen, and then says whether it was meant.
-        if state.nodes.iter().any(|node| node.state() == State::Died) {
+        // may have happened; so the file is read again once an end is seen, and then says whether it was meant. An end that is first seen
+        // after that is left for the next look, for the same holds of it.
+        let ended: Vec<_> = state.nodes.iter().filter(|node| node.state() == State::Died).filter_map(|node| node.process.clone()).collect();
+        if !ended.is_empty() {
             let Ok(Some(now)) = self.home.read() else { return Vec::new() };
             state = now;
         }
-        state.nodes.iter().flat_map(|node| [self.look_for_death(node), self.look_at(node)]).flatten().collect()
+        state.nodes.iter().flat_map(|node| [self.look_for_death(node, &ended), self.look_at(node)]).flatten().collect()
     }
 
     /// A node may have died, and been started or stopped, between two looks.
-    fn look_for_death(&mut self, node: &NodeState) -> Option<Change> {
-        let is_there = node.state() == State::Died;
+    fn look_for_death(&mut self, node: &NodeState, ended: &[Process]) -> Option<Change> {
+        let is_there = node.process.as_ref().is_some_and(|process| ended.contains(process)) && node.state() == State::Died;
         let process = if is_there { &node.process } else { &node.died }.clone()?;
         if self.told.insert(node.id(), process.clone()).is_some_and(|told| told == process) {
             return None;
@@ -132,6 +134,16 @@ mod tests {
         let mut watch = Watch::new(&home, &state);
         let changes = watch.changes().await;
         assert!(matches!(&changes[..], [Change::Died(died)] if died.id == id), "{changes:?}");
+    }
+
+    #[tokio::test]
+    async fn a_kill_amid_a_look_is_no_death() {
+        let folder = tempfile::tempdir().unwrap();
+        let (home, _, state, mut child) = one_that_runs(folder.path());
+        let mut watch = Watch::new(&home, &state);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(watch.look_for_death(&state.nodes[0], &[]), None, "it still ran when the state was read");
     }
 
     #[tokio::test]
