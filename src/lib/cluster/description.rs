@@ -91,7 +91,7 @@ impl PortChoice {
         match (text, text.parse()) {
             ("auto", _) | (_, Ok(0)) => Ok(PortChoice::Auto),
             (_, Ok(port)) => Ok(PortChoice::From(port)),
-            (_, Err(_)) => Err(format!("'{text}' is no port: it is a number up to 65535, or auto")),
+            (_, Err(_)) => Err(format!("invalid port '{text}': expected a number up to 65535, or 'auto'")),
         }
     }
 
@@ -101,7 +101,7 @@ impl PortChoice {
             PortChoice::Auto => Ok(None),
             PortChoice::From(first) => match u16::try_from(at).ok().and_then(|at| first.checked_add(at)) {
                 Some(port) => Ok(Some(port)),
-                None => Err(format!("there are not enough ports from {first} on")),
+                None => Err(format!("not enough ports for all nodes starting at {first}")),
             },
         }
     }
@@ -135,7 +135,9 @@ impl<'de> Deserialize<'de> for PortChoice {
 }
 
 fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BrokerId, D::Error> {
-    let id = |text: &str| text.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{text}' is no node id: it is 0 or more"));
+    let id = |text: &str| {
+        text.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("invalid node id '{text}': expected a non-negative number"))
+    };
     parsed("id", id).deserialize(deserializer)
 }
 
@@ -162,7 +164,7 @@ impl<'de> Visitor<'de> for NodesVisitor {
         let mut nodes: Vec<DescribedNode> = Vec::new();
         while let Some(node) = list.next_element::<DescribedNode>()? {
             if nodes.iter().any(|other| other.id == node.id) {
-                return Err(A::Error::custom(format!("there are two nodes {}", node.id)));
+                return Err(A::Error::custom(format!("duplicate node id {}", node.id)));
             }
             nodes.push(node);
         }
@@ -188,7 +190,7 @@ impl<'de> Visitor<'de> for KeysVisitor {
     type Value = BTreeMap<String, String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of settings, such as {num.partitions: 3}")
+        f.write_str("a mapping of configs, such as {num.partitions: 3}")
     }
 
     fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
@@ -215,7 +217,7 @@ impl<'de> Visitor<'de> for KeysVisitor {
 
 /// Of two of one name, the first would be lost without a word.
 fn once(name: &str, is_there: bool) -> Result<String, String> {
-    if is_there { Err(format!("'{name}' stands here twice")) } else { Ok(name.to_owned()) }
+    if is_there { Err(format!("duplicate key '{name}'")) } else { Ok(name.to_owned()) }
 }
 
 /// The topics of a file that has nothing but `topics:`, as a description has them. They are for any brokers, so their settings are not checked.
@@ -277,7 +279,7 @@ fn topic_keys<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: 
 fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(deserializer: D) -> Result<Option<T>, D::Error> {
     let count = |text: &str| {
         let fits = text.parse().ok().filter(|count| T::from(1) <= *count);
-        fits.map(Some).ok_or_else(|| format!("'{text}' is no count: there is at least 1"))
+        fits.map(Some).ok_or_else(|| format!("invalid count '{text}': expected at least 1"))
     };
     parsed("the count", count).deserialize(deserializer)
 }
@@ -329,10 +331,10 @@ mod tests {
         for (text, words) in [
             ("nodes: 0\n", "from 1 to 64"),
             ("nodes: many\n", "a number of nodes"),
-            ("name: a\nnodes:\n  - id: 1\n  - id: 1\n", "two nodes 1"),
-            ("name: a\nnodes:\n  - id: -1\n", "no node id"),
+            ("name: a\nnodes:\n  - id: 1\n  - id: 1\n", "duplicate node id 1"),
+            ("name: a\nnodes:\n  - id: -1\n", "invalid node id"),
             ("name: a\nnodes:\n  - {id: 1, prot: 3}\n", "prot"),
-            ("name: a\nport: 70000\n", "no port"),
+            ("name: a\nport: 70000\n", "invalid port"),
             ("name: a\nsettings:\n  num.partitions: 0\n", "num.partitions"),
             ("name: a\nsettings:\n  num.partitons: 1\n", "Unknown broker config name"),
             ("name: a\ntopics:\n  t: {partitions: 0}\n", "at least 1"),
@@ -344,7 +346,7 @@ mod tests {
             let error = Description::parse(text).unwrap_err();
             assert!(error.contains(words), "{text:?}: {error}");
             // A list as a whole has no line of its own.
-            assert!(error.contains("line") || words == "two nodes 1" || text.starts_with("- "), "{text:?}: {error}");
+            assert!(error.contains("line") || words == "duplicate node id 1" || text.starts_with("- "), "{text:?}: {error}");
         }
     }
 
@@ -360,10 +362,10 @@ mod tests {
         for (text, line, told) in [
             ("topics:\n  a:\n    partition: 6\n", "line 3", "unknown field `partition`"),
             ("topics:\n  a:\n    replicas: 1\n    partitions: -2\n", "line 4", "at least 1"),
-            ("topics:\n  a:\n    partitions: six\n", "line 3", "no count"),
+            ("topics:\n  a:\n    partitions: six\n", "line 3", "invalid count"),
             ("topics:\n  a: {}\n  'b c': {}\n", "line 3", "b c"),
-            ("topics:\n  a: {}\n  a: {}\n", "line 3", "twice"),
-            ("topics:\n  a:\n    configs:\n      x: 1\n      x: 2\n", "line 5", "twice"),
+            ("topics:\n  a: {}\n  a: {}\n", "line 3", "duplicate key"),
+            ("topics:\n  a:\n    configs:\n      x: 1\n      x: 2\n", "line 5", "duplicate key"),
             ("topics:\n  a:\n    configs:\n      x: [1]\n", "line 4", "one value"),
             ("topic:\n  a: {}\n", "line 1", "unknown field `topic`"),
             ("topics:\n\ta\n", "line 2", ""),

@@ -149,7 +149,7 @@ impl Cluster {
             && let Some(other) = self.state.nodes.iter().find(|node| [node.port, node.internal_port].contains(&port))
         {
             let holder = Some(format!("node {}", other.id()));
-            return Err(ClusterError::PortTaken { port, what: format!("for clients of node {id}"), holder });
+            return Err(ClusterError::PortTaken { port, what: format!("client listener of node {id}"), holder });
         }
         let mut undo = Undo::new(&self.home, Before::Was(Box::new(self.state.clone())));
         let folder = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();

@@ -12,18 +12,16 @@ use crate::types::{BrokerId, TopicPartition};
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// A name that cannot be that of a folder.
-    #[error(
-        "'{name}' is no name of a cluster: letters, digits, '-', '_' and '.' may stand in it, 64 at most, and it begins with none of the dots"
-    )]
+    #[error("invalid cluster name '{name}': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '.'")]
     Name {
         /// The name.
         name: String,
     },
     /// No place for local clusters.
-    #[error("neither XDG_DATA_HOME nor HOME is set, so there is no folder for local clusters")]
+    #[error("cannot locate the directory for local clusters: neither XDG_DATA_HOME nor HOME is set")]
     NoHome,
     /// No cluster of that name.
-    #[error("there is no local cluster '{name}'")]
+    #[error("local cluster '{name}' does not exist")]
     Unknown {
         /// The name.
         name: String,
@@ -47,7 +45,7 @@ pub enum ClusterError {
         known: Vec<BrokerId>,
     },
     /// The node is not in the state that is asked for.
-    #[error("node {id} is {is}")]
+    #[error("node {id} {} {is}", if matches!(is, State::Died) { "has" } else { "is" })]
     WrongState {
         /// The node.
         id: BrokerId,
@@ -55,7 +53,7 @@ pub enum ClusterError {
         is: State,
     },
     /// Nodes run that have to be stopped before.
-    #[error("cluster '{name}' runs: {}", list(nodes))]
+    #[error("cluster '{name}' is still running: {}", list(nodes))]
     Running {
         /// The cluster.
         name: String,
@@ -63,7 +61,7 @@ pub enum ClusterError {
         nodes: Vec<BrokerId>,
     },
     /// Another command changes the cluster.
-    #[error("another klog command is changing cluster '{name}' and was not done within {within:?}")]
+    #[error("timed out after {within:?} waiting for another command to finish changing cluster '{name}'")]
     Busy {
         /// The cluster.
         name: String,
@@ -71,7 +69,7 @@ pub enum ClusterError {
         within: Duration,
     },
     /// Something asked for at `up` does not fit the cluster that is there.
-    #[error("cluster '{name}' is there already, with {has}; asked for: {asked}")]
+    #[error("cluster '{name}' already exists with {has}; requested: {asked}")]
     Different {
         /// The cluster.
         name: String,
@@ -81,7 +79,7 @@ pub enum ClusterError {
         asked: String,
     },
     /// Another port was asked for while nodes run.
-    #[error("cluster '{name}' runs, and node {id} keeps port {has} until it is down; asked for: {asked}")]
+    #[error("cannot change the port of node {id} from {has} to {asked} while cluster '{name}' is running")]
     PortKept {
         /// The cluster.
         name: String,
@@ -101,13 +99,13 @@ pub enum ClusterError {
         source: io::Error,
     },
     /// Nodes were stopped or killed, as was asked, and the state file still says that they run.
-    #[error("what was asked for is done, but it could not be written down: {why}")]
+    #[error("the operation succeeded, but the cluster state could not be saved: {why}")]
     NotNoted {
         /// What kept it from being written.
         why: Box<ClusterError>,
     },
     /// The state file is not one.
-    #[error("{} cannot be read as the state of a cluster: {reason}", path.display())]
+    #[error("invalid cluster state file {}: {reason}", path.display())]
     StateFile {
         /// Which.
         path: PathBuf,
@@ -123,7 +121,7 @@ pub enum ClusterError {
         reason: String,
     },
     /// A port that somebody else has.
-    #[error("port {port}, {what}, is taken{}", by(holder))]
+    #[error("port {port} ({what}) is in use{}", by(holder))]
     PortTaken {
         /// The port.
         port: u16,
@@ -133,7 +131,7 @@ pub enum ClusterError {
         holder: Option<String>,
     },
     /// A data folder that somebody else uses.
-    #[error("the data folder of node {id}, {}, is in use{}", data.display(), by(holder))]
+    #[error("the data directory of node {id}, {}, is in use{}", data.display(), by(holder))]
     DataTaken {
         /// The node.
         id: BrokerId,
@@ -143,7 +141,7 @@ pub enum ClusterError {
         holder: Option<String>,
     },
     /// A data folder with somebody's files, and none of a node.
-    #[error("{}, which is to be the data folder of node {id}, holds files that are no node's", data.display())]
+    #[error("cannot use {} as the data directory of node {id}: it contains unrelated files", data.display())]
     DataForeign {
         /// The node.
         id: BrokerId,
@@ -151,7 +149,7 @@ pub enum ClusterError {
         data: PathBuf,
     },
     /// The data folders of another cluster are where those of this one are to be.
-    #[error("the data in {} are those of cluster '{name}'", folder.display())]
+    #[error("the data in {} belongs to cluster '{name}'", folder.display())]
     DataOfOther {
         /// The folder of the data folders.
         folder: PathBuf,
@@ -169,7 +167,10 @@ pub enum ClusterError {
         source: io::Error,
     },
     /// The node's process ended before it was ready.
-    #[error("node {id} died while it started{}; its last words:\n{last_words}", how.as_ref().map(|how| format!(" ({how})")).unwrap_or_default())]
+    #[error(
+        "node {id} died during startup{}; last log lines:\n{last_words}",
+        how.as_ref().map(|how| format!(" ({how})")).unwrap_or_default()
+    )]
     Died {
         /// Which node.
         id: BrokerId,
@@ -197,7 +198,10 @@ pub enum ClusterError {
         reason: String,
     },
     /// The only voter has lost its data, and another node has not.
-    #[error("node {id} is the only voter, and its data in {} are gone: it would begin a cluster that node {other} cannot join", data.display())]
+    #[error(
+        "node {id} is the only voter and its data in {} is missing: it would form a new cluster that node {other} cannot join",
+        data.display()
+    )]
     OnlyVoterEmpty {
         /// The voter.
         id: BrokerId,
@@ -207,13 +211,13 @@ pub enum ClusterError {
         other: BrokerId,
     },
     /// The only node that runs cannot give its replicas to others.
-    #[error("no other node than {id} runs")]
+    #[error("no node other than {id} is running")]
     LastNode {
         /// The node.
         id: BrokerId,
     },
     /// The other nodes are fewer than the replicas of a partition.
-    #[error("{tp} has {replicas} replicas, and only {left} nodes would be left")]
+    #[error("{tp} has replication factor {replicas}, but only {left} node(s) would remain")]
     TooFewNodes {
         /// The partition.
         tp: TopicPartition,
@@ -223,7 +227,7 @@ pub enum ClusterError {
         left: usize,
     },
     /// A partition has to move, and one of the nodes that are to have it does not run.
-    #[error("{tp} cannot move: node {id}, which is to have it too, is {is}")]
+    #[error("cannot reassign {tp}: node {id}, a target replica, is not running ({is})")]
     ReplicaDown {
         /// The partition.
         tp: TopicPartition,
@@ -233,7 +237,7 @@ pub enum ClusterError {
         is: State,
     },
     /// A partition has to move, and none of the nodes runs that have all of it.
-    #[error("{tp} cannot move: node {id}, which has its records, is {is}")]
+    #[error("cannot reassign {tp}: node {id}, which has its records, is not running ({is})")]
     SourceDown {
         /// The partition.
         tp: TopicPartition,
@@ -243,25 +247,25 @@ pub enum ClusterError {
         is: State,
     },
     /// Nobody could let a node in.
-    #[error("a node can join only while a majority of the voters runs, which it does not without {}", list(down))]
+    #[error("cannot add a node unless a majority of the voters is running; not running: {}", list(down))]
     TooFewVoters {
         /// The voters that do not run.
         down: Vec<BrokerId>,
     },
     /// A node is needed that a fault of the network keeps away.
-    #[error("node {id} is needed for that, and is cut off from others")]
+    #[error("this operation needs node {id}, which is isolated from other nodes")]
     CutOff {
         /// The node.
         id: BrokerId,
     },
     /// The controller knows of replicas on a node that no client is shown.
-    #[error("node {id} has replicas of topics that access rules hide from User:ANONYMOUS")]
+    #[error("node {id} has replicas of topics that ACLs hide from User:ANONYMOUS")]
     HiddenReplicas {
         /// The node.
         id: BrokerId,
     },
     /// Replicas do not get to where they are to go.
-    #[error("for {within:?} none of the {left_count} partitions that are left on node {id} was moved; {tp} is one")]
+    #[error("reassignment made no progress for {within:?}: node {id} still has {left_count} partition(s), including {tp}")]
     NotMoved {
         /// The node that they are to leave.
         id: BrokerId,
@@ -279,7 +283,10 @@ pub enum ClusterError {
         within: Duration,
     },
     /// The others could elect no controller without the node.
-    #[error("without node {id} there would be no controller: {} of the voters that are left {}", list(down), if down.len() == 1 { "does not serve" } else { "do not serve" })]
+    #[error(
+        "cannot elect a controller without node {id}: of the remaining voters, {} {}",
+        list(down), if down.len() == 1 { "is unavailable" } else { "are unavailable" }
+    )]
     NoMajority {
         /// The node.
         id: BrokerId,
@@ -287,7 +294,7 @@ pub enum ClusterError {
         down: Vec<BrokerId>,
     },
     /// The quorum did not let the node go in time.
-    #[error("the metadata quorum did not let node {id} go within {within:?}")]
+    #[error("node {id} was not removed from the metadata quorum within {within:?}")]
     NotLetGo {
         /// The node.
         id: BrokerId,
@@ -295,7 +302,7 @@ pub enum ClusterError {
         within: Duration,
     },
     /// A node refused a test fault or could not be asked to set it.
-    #[error("node {id} did not take the fault: {reason}")]
+    #[error("cannot update the network faults of node {id}: {reason}")]
     Fault {
         /// The node.
         id: BrokerId,
@@ -322,7 +329,7 @@ fn of_node(id: Option<BrokerId>) -> String {
 }
 
 fn said(last_words: &str) -> String {
-    if last_words.is_empty() { String::new() } else { format!("; its last words:\n{last_words}") }
+    if last_words.is_empty() { String::new() } else { format!("; last log lines:\n{last_words}") }
 }
 
 /// Numbers as a person reads them.

@@ -84,7 +84,7 @@ impl Cluster {
             let reason = match told {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {within:?}"),
+                Err(_) => format!("no response within {within:?}"),
             };
             outcome = outcome.and(Err(ClusterError::Fault { id: *id, reason }));
         }

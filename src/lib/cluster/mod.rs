@@ -409,7 +409,7 @@ mod tests {
         assert!(matches!(cluster.restart(&ids, Path::new("/no/klog")).await, Err(ClusterError::Io { .. })));
         assert_eq!(cluster.state().living(), ids, "who cannot be started again is not stopped");
         let killed = cluster.kill(ids[0]).unwrap_err().to_string();
-        assert!(killed.contains("is done") && killed.contains("cluster.json"), "{killed}");
+        assert!(killed.contains("operation succeeded") && killed.contains("cluster.json"), "{killed}");
         assert_eq!(cluster.state().living(), ids[1..]);
         assert!(matches!(cluster.stop(&ids).await, Err(ClusterError::NotNoted { .. })));
         assert_eq!(cluster.state().living(), []);

@@ -151,7 +151,7 @@ async fn until<T, F>(id: Option<BrokerId>, end: Instant, mut attempt: impl FnMut
 where
     F: Future<Output = Result<T, String>>,
 {
-    let mut reason = "no answer".to_owned();
+    let mut reason = "no response".to_owned();
     loop {
         match timeout_at(end, attempt()).await {
             Ok(Ok(value)) => return Ok(value),
@@ -199,7 +199,7 @@ async fn create(any: &Address, nodes: &[Address], secret: &str) -> Result<(), St
         // One that was left by a start that was cut off.
         Err((ErrorCode::TopicAlreadyExists, _)) => {
             delete(any, secret).await?;
-            Err("the topic of an earlier start was there".to_owned())
+            Err("the probe topic from an earlier start still existed".to_owned())
         }
         done => told("CreateTopics", done),
     }
@@ -251,7 +251,7 @@ async fn make(any: &Address, secret: &str, topics: &[Topic]) -> Result<(), Strin
     let new = answer.topics.iter().filter(|topic| ErrorCode::from(topic.error_code) != ErrorCode::TopicAlreadyExists);
     for topic in new {
         let done = first_code([(topic.error_code, topic.error_message.clone())].into_iter());
-        told(&format!("making topic {}", topic.name), done)?;
+        told(&format!("cannot create topic '{}'", topic.name), done)?;
     }
     Ok(())
 }
@@ -260,7 +260,7 @@ type Refused = (ErrorCode, Option<String>);
 
 /// The first that is not good, and nothing at all is not good either.
 fn first_code(codes: impl Iterator<Item = (i16, Option<String>)>) -> Result<(), Refused> {
-    let mut answered = Err((ErrorCode::UnknownServerError, Some("the answer leaves it out".to_owned())));
+    let mut answered = Err((ErrorCode::UnknownServerError, Some("missing from the response".to_owned())));
     for (number, message) in codes {
         match ErrorCode::from(number) {
             ErrorCode::None => answered = Ok(()),

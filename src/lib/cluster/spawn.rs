@@ -69,7 +69,7 @@ pub fn spawn(start: &Start<'_>, state: &ClusterState, node: &NodeState, clients:
         let environment = environment(start, state);
         let environment = c_strings(environment.iter().map(OsString::as_os_str))?;
         let pid = posix_spawn(start.program, &files, &attributes, &words, &environment)?.as_raw();
-        Process::child(pid).ok_or_else(|| io::Error::other("its process cannot be looked at in /proc"))
+        Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process in /proc"))
     };
     run().map_err(failed)
 }

@@ -233,8 +233,8 @@ async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
         if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = take(node.port, all_down && !node.port_fixed, &kept, &format!("for clients of node {id}"))?;
-        let nodes = take(node.internal_port, all_down, &kept, &format!("for what other nodes say to node {id}"))?;
+        let clients = take(node.port, all_down && !node.port_fixed, &kept, &format!("client listener of node {id}"))?;
+        let nodes = take(node.internal_port, all_down, &kept, &format!("inter-broker listener of node {id}"))?;
         (node.port, node.internal_port) = (clients.port, nodes.port);
         bound.push((*id, clients, nodes));
     }
@@ -242,7 +242,7 @@ async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
     // chosen, no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = take(0, false, &kept, &format!("for what other nodes say to node {}", node.id()))?;
+        let later = take(0, false, &kept, &format!("inter-broker listener of node {}", node.id()))?;
         node.internal_port = later.port;
         held.push(later);
     }

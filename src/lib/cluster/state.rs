@@ -130,14 +130,14 @@ impl State {
 fn known_version<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let version = u32::deserialize(deserializer)?;
     if version != VERSION {
-        return Err(serde::de::Error::custom(format!("it is of form {version}, this klog knows form {VERSION}")));
+        return Err(serde::de::Error::custom(format!("unsupported format version {version}: expected {VERSION}")));
     }
     Ok(version)
 }
 
 fn not_negative<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
     let id = i32::deserialize(deserializer)?;
-    BrokerId::new(id).map(BrokerId::get).ok_or_else(|| serde::de::Error::custom(format!("{id} is no node id")))
+    BrokerId::new(id).map(BrokerId::get).ok_or_else(|| serde::de::Error::custom(format!("invalid node id {id}")))
 }
 
 impl NodeState {
@@ -331,7 +331,7 @@ mod tests {
     fn another_form_is_refused() {
         let text = serde_json::to_string(&ClusterState::new("dev".to_owned(), Vec::new())).unwrap();
         let newer = text.replace("\"version\":1", "\"version\":2");
-        assert!(serde_json::from_str::<ClusterState>(&newer).unwrap_err().to_string().contains("form 2"));
+        assert!(serde_json::from_str::<ClusterState>(&newer).unwrap_err().to_string().contains("format version 2"));
         let unknown = text.replacen('{', "{\"more\":1,", 1);
         assert!(serde_json::from_str::<ClusterState>(&unknown).unwrap_err().to_string().contains("more"));
     }

@@ -145,7 +145,7 @@ impl Plan {
         match asked.find(|(_, replicas)| nodes_count < *replicas) {
             Some((name, replicas)) => Err(ClusterError::NoTopics {
                 reason: format!(
-                    "topic '{name}' is to have {replicas} replicas, and each needs a node: ask for {nodes_count} at most, or for more nodes"
+                    "replication factor {replicas} of topic '{name}' exceeds the number of nodes: use at most {nodes_count}, or add nodes"
                 ),
             }),
             None => Ok(()),

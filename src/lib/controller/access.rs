@@ -114,10 +114,10 @@ pub enum CredentialRefusal {
     #[error("Username must not be empty")]
     NoName,
     /// Neither SCRAM-SHA-256 nor SCRAM-SHA-512.
-    #[error("Unknown SCRAM mechanism; there are SCRAM-SHA-256 and SCRAM-SHA-512")]
+    #[error("Unknown SCRAM mechanism; expected SCRAM-SHA-256 or SCRAM-SHA-512")]
     UnknownMechanism,
     /// Too few iterations to be safe, or too many for a login.
-    #[error("{given} iterations; there are at least {} and at most {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX)]
+    #[error("Invalid iteration count {given}: expected at least {} and at most {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX)]
     Iterations {
         /// How many were asked for.
         given: i32,

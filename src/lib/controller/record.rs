@@ -107,7 +107,7 @@ pub enum Record {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// A kind of record that this klog does not know.
-    #[error("a metadata record of kind {kind}, version {version}, which this klog does not know: it was written by a newer one")]
+    #[error("unknown metadata record type {kind}, version {version}: it was written by a newer version of klog")]
     Unknown {
         /// The kind.
         kind: u8,
@@ -115,7 +115,7 @@ pub enum RecordError {
         version: u8,
     },
     /// The body is not what its kind says.
-    #[error("a metadata record of kind {kind} cannot be read: {error}")]
+    #[error("cannot decode a metadata record of type {kind}: {error}")]
     Malformed {
         /// The kind.
         kind: u8,
@@ -123,7 +123,7 @@ pub enum RecordError {
         error: DecodeError,
     },
     /// A number or name in it is none.
-    #[error("a metadata record holds a number or name that is none: {what}")]
+    #[error("invalid {what} in a metadata record")]
     OutOfRange {
         /// Which.
         what: &'static str,
@@ -365,7 +365,7 @@ fn credential_keys(credential: &Credential) -> CredentialKeys {
 fn credential(body: CredentialBody) -> Result<Record, RecordError> {
     let mechanism = Mechanism::of_number(body.mechanism).ok_or(RecordError::OutOfRange { what: "SCRAM mechanism" })?;
     let keys = |keys: CredentialKeys| {
-        let iterations = u32::try_from(keys.iterations).map_err(|_| RecordError::OutOfRange { what: "iterations of a credential" })?;
+        let iterations = u32::try_from(keys.iterations).map_err(|_| RecordError::OutOfRange { what: "SCRAM iteration count" })?;
         let [salt, stored_key, server_key] = [keys.salt, keys.stored_key, keys.server_key].map(Vec::from);
         Ok(Credential { salt, stored_key, server_key, iterations })
     };
@@ -374,8 +374,8 @@ fn credential(body: CredentialBody) -> Result<Record, RecordError> {
 
 fn quota(body: &QuotaBody) -> Result<Record, RecordError> {
     let parts = body.entity.iter().map(|part| (part.kind.as_str(), part.name.as_deref()));
-    let entity = QuotaEntity::read(parts).map_err(|_| RecordError::OutOfRange { what: "entity of a quota" })?;
-    let key = QuotaKey::of_name(&body.key).ok_or(RecordError::OutOfRange { what: "key of a quota" })?;
+    let entity = QuotaEntity::read(parts).map_err(|_| RecordError::OutOfRange { what: "quota entity" })?;
+    let key = QuotaKey::of_name(&body.key).ok_or(RecordError::OutOfRange { what: "quota key" })?;
     Ok(Record::Quota { entity, key, quota: Quota::new(body.quota) })
 }
 
@@ -393,7 +393,7 @@ fn acl_body(Acl { kind, name, pattern, rule }: &Acl, is_there: bool) -> AclBody 
 }
 
 fn acl(body: AclBody) -> Result<Record, RecordError> {
-    let unknown = RecordError::OutOfRange { what: "number in an access rule" };
+    let unknown = RecordError::OutOfRange { what: "ACL field" };
     let rule = || {
         let (operation, permission) = (AclOperation::of_number(body.operation)?, Permission::of_number(body.permission)?);
         let rule = Rule { principal: body.principal, host: body.host, operation, permission };
@@ -408,7 +408,7 @@ fn setting(body: SettingBody) -> Result<Record, RecordError> {
         scope::BROKER => Resource::Broker(broker_id(body.of.parse().unwrap_or(-1))?),
         scope::CLUSTER => Resource::Cluster,
         scope::GROUP => Resource::Group(body.of),
-        _ => return Err(RecordError::OutOfRange { what: "scope of a setting" }),
+        _ => return Err(RecordError::OutOfRange { what: "config resource type" }),
     };
     Ok(Record::Setting { resource, name: body.name, value: body.value })
 }

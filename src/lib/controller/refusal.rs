@@ -24,7 +24,7 @@ impl fmt::Display for Ineligibility {
             Ineligibility::NotRegistered => "it is not registered",
             Ineligibility::ShuttingDown => "it is shutting down",
             Ineligibility::Fenced => "it is fenced",
-            Ineligibility::OldEpoch => "it was registered anew",
+            Ineligibility::OldEpoch => "its broker epoch is stale",
         })
     }
 }
@@ -44,7 +44,7 @@ pub enum Refusal {
         other: TopicName,
     },
     /// Its partitions would have the folders of another topic's.
-    #[error("Topic '{name}' collides with existing topic: {other}. The broker's file system does not tell upper from lower case.")]
+    #[error("Topic '{name}' collides with existing topic: {other}. The broker's file system is case-insensitive.")]
     SameFolders {
         /// The name.
         name: String,
@@ -76,7 +76,7 @@ pub enum Refusal {
         id: TopicId,
     },
     /// Something was asked for twice in one request.
-    #[error("{what} stands more than once in the request.")]
+    #[error("{what} appears more than once in the request.")]
     Twice {
         /// What.
         what: String,
@@ -95,19 +95,19 @@ pub enum Refusal {
         asked: i32,
     },
     /// Groups and transactions find their partition of such a topic by the number of all.
-    #[error("Internal topic {name} keeps its number of partitions: groups and transactions would not find what it has of them any more.")]
+    #[error("Cannot add partitions to internal topic {name}: existing group and transaction state would no longer be found.")]
     FixedPartitions {
         /// The topic.
         name: String,
     },
     /// More partitions than one request may make.
-    #[error("{asked} partitions in one request; at most {} are made at once.", limits::PARTITIONS_PER_REQUEST_MAX)]
+    #[error("Cannot create {asked} partitions in one request; the limit is {}.", limits::PARTITIONS_PER_REQUEST_MAX)]
     TooManyPartitions {
         /// How many were asked for.
         asked: usize,
     },
     /// The filters of one request mean the same rules over and over.
-    #[error("The filters before this one matched more than {} rules twice; send it in a request of its own.", limits::ACLS_REPEATED_MAX)]
+    #[error("Earlier filters matched more than {} ACLs repeatedly; send this filter in a separate request.", limits::ACLS_REPEATED_MAX)]
     TooManyMatches,
     /// A count of replicas that cannot be.
     #[error("Replication factor must be larger than 0, or -1 to use the default value.")]
@@ -123,13 +123,13 @@ pub enum Refusal {
         nodes: usize,
     },
     /// Replicas on nodes of which none is there now.
-    #[error("All brokers that partition {partition} would be on are fenced or in controlled shutdown.")]
+    #[error("All brokers assigned to partition {partition} are fenced or in controlled shutdown.")]
     NobodyActive {
         /// The partition.
         partition: i32,
     },
     /// Both a count and places were given.
-    #[error("{what} was given together with a manual partition assignment; it must be -1 then.")]
+    #[error("{what} must be -1 when a manual partition assignment is given.")]
     CountAndAssignment {
         /// Which count.
         what: &'static str,
@@ -173,7 +173,7 @@ pub enum Refusal {
         name: String,
     },
     /// A key that has one value in the whole cluster.
-    #[error("Broker-level {name} cannot be altered: the controller elects by it. Set it for all brokers, or for a topic.")]
+    #[error("Broker-level {name} cannot be altered: the controller uses it for leader election. Set it for all brokers, or for a topic.")]
     OfAllNodes {
         /// The key.
         name: &'static str,
@@ -191,7 +191,7 @@ pub enum Refusal {
         id: BrokerId,
     },
     /// Another process is that node, and is not fenced.
-    #[error("Another broker is registered with the broker id {id}. If it was restarted just now, this ends when the controller fences it.")]
+    #[error("Another broker is registered with the broker id {id}. After a restart, this clears when the controller fences the old one.")]
     DuplicateRegistration {
         /// The id.
         id: BrokerId,
@@ -203,13 +203,13 @@ pub enum Refusal {
         id: BrokerId,
     },
     /// A cluster has a node.
-    #[error("Broker {id} is the only one of its cluster.")]
+    #[error("Broker {id} is the only broker in the cluster.")]
     LastBroker {
         /// The id.
         id: BrokerId,
     },
     /// A node that runs would lose what it has.
-    #[error("Broker {id} runs and has replicas: move them to others, or stop it, before it is unregistered.")]
+    #[error("Broker {id} is running and has replicas: reassign them or stop the broker before unregistering it.")]
     HasReplicas {
         /// The id.
         id: BrokerId,
@@ -228,7 +228,7 @@ pub enum Refusal {
     #[error("The leader's epochs are newer than this controller's.")]
     NewerThanController,
     /// Another leader has been elected since.
-    #[error("The leader epoch {given} is fenced; it is {now} now.")]
+    #[error("The leader epoch {given} is fenced; the current epoch is {now}.")]
     FencedLeaderEpoch {
         /// The epoch given.
         given: LeaderEpoch,
@@ -242,7 +242,7 @@ pub enum Refusal {
         from: BrokerId,
     },
     /// The partition has changed since.
-    #[error("The partition epoch {given} is old; it is {now} now.")]
+    #[error("The partition epoch {given} is stale; the current epoch is {now}.")]
     OldPartitionEpoch {
         /// The epoch given.
         given: i32,
@@ -250,7 +250,7 @@ pub enum Refusal {
         now: i32,
     },
     /// An ISR that cannot be: a member that is no replica, or twice in it, or the leader not in it.
-    #[error("The proposed ISR {isr:?} is not one of this partition's replicas with its leader among them.")]
+    #[error("The proposed ISR {isr:?} must consist of distinct replicas of the partition and include the leader.")]
     BadIsr {
         /// Its members.
         isr: Vec<BrokerId>,
@@ -275,7 +275,7 @@ pub enum Refusal {
         asked: usize,
     },
     /// Nobody could lead afterwards without a loss.
-    #[error("Partition {topic}-{partition} cannot change its replicas so: it would require an unclean leader election.")]
+    #[error("Cannot reassign partition {topic}-{partition}: it would require an unclean leader election.")]
     ReassignmentUnclean {
         /// The topic.
         topic: String,
@@ -297,7 +297,7 @@ pub enum Refusal {
     #[error("The preferred leader was not available.")]
     PreferredNotAvailable,
     /// No replica can lead.
-    #[error("No replica is alive that could lead.")]
+    #[error("No live replica is eligible to become leader.")]
     NobodyCanLead,
     /// `delete.topic.enable` is off.
     #[error("Topic deletion is disabled.")]

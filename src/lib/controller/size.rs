@@ -11,13 +11,13 @@ use super::command::{Change, Command, ConfigChange, NewTopic, Operation, Resourc
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TooLarge {
     /// It is about too many things.
-    #[error("one request makes or changes at most {limit} of these: send several")]
+    #[error("a request can create or alter at most {limit} items: split it into several requests")]
     Count {
         /// How many it may be about.
         limit: usize,
     },
     /// It has more than [`CHANGES_TEXT_BYTES_MAX`] of names and values.
-    #[error("names and values in one request have at most {} MiB: send several", CHANGES_TEXT_BYTES_MAX >> 20)]
+    #[error("names and values in a request are limited to {} MiB: split it into several requests", CHANGES_TEXT_BYTES_MAX >> 20)]
     Text,
 }
 

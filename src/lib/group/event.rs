@@ -316,19 +316,19 @@ pub enum GroupError {
     #[error("the session timeout is out of range")]
     InvalidSessionTimeout,
     /// Another type of group, or no protocol that all members can run.
-    #[error("the group runs another protocol")]
+    #[error("the group uses a different protocol")]
     InconsistentProtocol,
     /// The member must ask again with the id that it is given.
-    #[error("the member must join again with the id that it was given")]
+    #[error("the member must rejoin with its assigned member id")]
     MemberIdRequired,
     /// Nobody of that name.
     #[error("no such member")]
     UnknownMember,
     /// Not the generation that the group is in.
-    #[error("another generation")]
+    #[error("the generation id is not the group's current generation")]
     IllegalGeneration,
     /// Another member has taken over that static name.
-    #[error("another member runs under this group.instance.id")]
+    #[error("another member is using this group.instance.id")]
     FencedInstance,
     /// The members are joining anew.
     #[error("the group is rebalancing")]
@@ -346,31 +346,31 @@ pub enum GroupError {
     #[error("the group is subscribed to the topic")]
     SubscribedToTopic,
     /// More text beside an offset than `offset.metadata.max.bytes`.
-    #[error("the metadata beside the offset is too long")]
+    #[error("the offset metadata is too large")]
     MetadataTooLarge,
     /// A heartbeat of the consumer group protocol that makes no sense.
     #[error("{0}")]
     BadBeat(BadBeat),
     /// Not the epoch that the member is in.
-    #[error("the member's epoch is not the present one: it must give up its partitions and join again")]
+    #[error("the member epoch is fenced: the member must give up its partitions and rejoin")]
     FencedEpoch,
     /// Offsets, or a question for them, of a member in another epoch.
-    #[error("the member's epoch is not the present one")]
+    #[error("the member epoch is stale")]
     StaleEpoch,
     /// A commit in a version that knows no epochs, of a member that has one.
-    #[error("members of this group commit by OffsetCommit version 9 or later")]
+    #[error("members of this group must use OffsetCommit version 9 or later")]
     EpochsNotSpoken,
     /// The static name is still in use.
-    #[error("another member runs under this group.instance.id and has not left")]
+    #[error("another member is using this group.instance.id and has not left the group")]
     UnreleasedInstance,
     /// No such assignor here.
-    #[error("the coordinator does not have that assignor: see group.consumer.assignors")]
+    #[error("the coordinator does not support this assignor: see group.consumer.assignors")]
     UnsupportedAssignor,
     /// A pattern that cannot be read.
-    #[error("SubscribedTopicRegex is no valid regular expression")]
+    #[error("SubscribedTopicRegex is not a valid regular expression")]
     InvalidPattern,
     /// Members of the classic protocol that cannot go on with a newer one beside them.
-    #[error("the group's members speak the classic protocol and cannot be upgraded")]
+    #[error("the group's members use the classic protocol and cannot be upgraded")]
     CannotUpgrade,
     /// The group is being deleted.
     #[error("the group is being deleted")]
@@ -384,25 +384,25 @@ pub enum GroupError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFailure {
     /// This node does not lead the partition any more.
-    #[error("another node leads the partition now")]
+    #[error("this broker is no longer the partition leader")]
     NotLeader,
     /// Too few replicas, or not in time.
-    #[error("too few replicas are in sync, or they are late")]
+    #[error("not enough in-sync replicas, or replication timed out")]
     NotReplicated,
     /// More than a batch may hold.
-    #[error("more than a batch may hold")]
+    #[error("the maximum batch size was exceeded")]
     TooLarge,
     /// The disk refused.
-    #[error("the disk refused")]
+    #[error("the disk write failed")]
     Storage,
     /// A newer life of the producer has written there.
-    #[error("a newer life of the producer has written there")]
+    #[error("the producer was fenced by a newer epoch")]
     OldProducer,
     /// A newer coordinator of the transaction has.
-    #[error("a newer coordinator has written there")]
+    #[error("the transaction coordinator was fenced by a newer epoch")]
     OldCoordinator,
     /// The transaction is over, or never was.
-    #[error("the transaction is over")]
+    #[error("the transaction is not open")]
     NoTransaction,
 }
 

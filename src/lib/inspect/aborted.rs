@@ -88,6 +88,6 @@ impl Transactions {
         let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect();
         let missing =
             aborted.iter().find(|aborted| must_be_whole && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
-        Some(format!("it lacks the transaction with offset {} that was aborted at {}", missing.first, missing.marker))
+        Some(format!("missing entry for the transaction at offset {}, aborted at offset {}", missing.first, missing.marker))
     }
 }

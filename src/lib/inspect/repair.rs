@@ -41,7 +41,7 @@ struct Range {
 /// Repairs a partition, or only says what it would do. The caller sees to it that no node runs on the folder.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     if let Some(odd) = partition.segments.iter().find(|segment| !segment.is_named_in_full()) {
-        let why = format!("{} is not named as a broker's segments are, with 20 digits", odd.path.display());
+        let why = format!("invalid segment file name {}: expected a 20-digit base offset", odd.path.display());
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
     let (mut done, mut left) = (Vec::new(), Vec::new());
@@ -53,7 +53,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
     {
         let why = format!(
-            "an aborted transaction has lost its marker, and has records in earlier segments: repair all of {}",
+            "an aborted transaction has lost its marker and has records in earlier segments: repair the whole partition directory {}",
             partition.folder.display()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
@@ -74,7 +74,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         for range in &bad {
             let kept = kept_aside(&segment.path, range.position);
             let name = kept.file_name().unwrap_or_default().to_string_lossy();
-            let what = format!("{} bytes at {} are taken out and kept as {name}", range.bytes_len, range.position);
+            let what = format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
             done.push(Repair { file: segment.path.clone(), what });
         }
         let own: Vec<PathBuf> =
@@ -93,7 +93,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             if !dry {
                 replace_file(&file, &Aborted::index_without(segment, &unmarked)?)?;
             }
-            done.push(Repair { file, what: "forgets the transactions whose markers are lost".to_owned() });
+            done.push(Repair { file, what: "remove the transactions whose markers are lost".to_owned() });
         }
     }
     for problem in verify(partition)?.problems {
@@ -114,7 +114,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         if !dry && path.exists() {
             fs::remove_file(&path)?;
         }
-        done.push(Repair { file: path, what: "is removed: it is made again from the log".to_owned() });
+        done.push(Repair { file: path, what: "delete (the broker rebuilds it from the log)".to_owned() });
     }
     if !dry && !done.is_empty() {
         sync_folder(&partition.folder)?;

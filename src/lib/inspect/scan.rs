@@ -90,8 +90,9 @@ pub fn scan(path: &Path, mut see: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> 
             Err(why) => {
                 if is_old_message(position, |at, into| bytes.file.read_at(into, at))? {
                     let name = path.file_name().unwrap_or_default().to_string_lossy();
-                    let text =
-                        format!("{name} has whole records at byte {position} as Kafka wrote them before 0.11, which klog cannot read");
+                    let text = format!(
+                        "{name} has records at byte {position} in the message format used before Kafka 0.11, which is not supported"
+                    );
                     return Err(io::Error::new(io::ErrorKind::Unsupported, text));
                 }
                 let end = next_batch(&mut bytes, position, last_offset)?;
@@ -117,12 +118,12 @@ pub fn scan_before(path: &Path, next: Option<i64>, mut see: impl FnMut(&Piece<'_
     scan(path, |piece| {
         match *piece {
             Piece::Room { position, bytes_len } if next.is_some() && next != end => {
-                see(&Piece::Damage { position, bytes_len, why: "zeros, where records were".to_owned(), at_end: true });
+                see(&Piece::Damage { position, bytes_len, why: "zeros in place of records".to_owned(), at_end: true });
             }
             Piece::Batch(ref batch)
                 if end != Some(batch.header().base_offset) && next.is_some_and(|next| leaps(path, batch.header(), next)) =>
             {
-                let why = format!("offset {} belongs into a later segment", batch.header().last_offset());
+                let why = format!("offset {} belongs in a later segment", batch.header().last_offset());
                 see(&Piece::Damage { position: batch.position, bytes_len: batch.header().total_len() as u64, why, at_end: true });
                 return ControlFlow::Continue(());
             }
@@ -156,10 +157,10 @@ fn fitting_batch_at(
     };
     let (base, last, len) = (header.base_offset, header.last_offset(), header.total_len() as u64);
     if let Some(first) = segment_base.filter(|first| base < *first) {
-        return Ok(Err(format!("offset {base} lies before the segment's first, {first}")));
+        return Ok(Err(format!("offset {base} is below the segment's base offset {first}")));
     }
     if segment_base.is_some_and(|first| is_too_far(&header, position, first)) {
-        return Ok(Err(format!("offset {last} lies too far behind the segment's first")));
+        return Ok(Err(format!("offset {last} is too far above the segment's base offset")));
     }
     let leaves_gap = base != last_offset.saturating_add(1) && segment_base != Some(base);
     if leaves_gap
@@ -167,7 +168,7 @@ fn fitting_batch_at(
         && let Some(next) = next_base(bytes, position + len, last_offset)?
         && next <= last
     {
-        return Ok(Err(format!("offsets {base} to {last} stand before offset {next}")));
+        return Ok(Err(format!("offsets {base} to {last} are out of order: the next batch starts at {next}")));
     }
     batch_at(bytes, position, last_offset)
 }
@@ -190,7 +191,7 @@ fn batch_at(bytes: &mut Bytes, position: u64, last_offset: i64) -> io::Result<Re
     };
     let len = header.total_len();
     if left < len as u64 {
-        return Ok(Err(format!("the batch of {len} bytes is cut off after {left}")));
+        return Ok(Err(format!("the batch of {len} bytes is truncated after {left} bytes")));
     }
     if header.base_offset <= last_offset {
         return Ok(Err(format!("offset {} follows offset {last_offset}", header.base_offset)));

@@ -122,13 +122,13 @@ fn verify_segment(
             Piece::Room { .. } => {}
             Piece::Damage { position, bytes_len, why, at_end } => {
                 let after = if *at_end { "up to the end of the file" } else { "before the next batch" };
-                tell(*position, format!("{bytes_len} bytes {after} are no batch: {why}"));
+                tell(*position, format!("{bytes_len} bytes {after} are not a valid batch: {why}"));
             }
             Piece::Batch(batch) => {
                 let header = batch.header();
                 transactions.see(batch);
                 if next.is_some_and(|next| next <= header.last_offset()) {
-                    tell(batch.position, format!("offset {} belongs into the next segment", header.last_offset()));
+                    tell(batch.position, format!("offset {} belongs in the next segment", header.last_offset()));
                 }
                 if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
                     tell(batch.position, error.to_string());
@@ -180,7 +180,7 @@ fn verify_index(segment: &Segment, places: &[Place], verified: &mut Verified) ->
         let found = places.binary_search_by_key(&position, |place| place.position).ok().and_then(|at| places.get(at));
         let what = match (found, last.is_some_and(|last| offset <= last)) {
             (_, true) => format!("offset {offset} follows a larger one"),
-            (None, false) => format!("no batch begins at byte {position}, where offset {offset} shall be"),
+            (None, false) => format!("the entry for offset {offset} points to byte {position}, where no batch begins"),
             (Some(place), false) if !(place.base..=places.last().unwrap_or(place).last).contains(&offset) => {
                 format!("the batch at byte {position} has offsets {} to {}, not {offset}", place.base, place.last)
             }
@@ -207,7 +207,7 @@ fn verify_time_index(segment: &Segment, next: Option<&Segment>, places: &[Place]
             Some((last_time, last_offset)) if time < last_time || offset < last_offset => {
                 format!("timestamp {time} at offset {offset} follows {last_time} at {last_offset}")
             }
-            _ if next.is_some_and(|next| next.base <= offset) => format!("offset {offset} belongs into the next segment"),
+            _ if next.is_some_and(|next| next.base <= offset) => format!("offset {offset} belongs in the next segment"),
             Some(_) | None => {
                 last = Some((time, offset));
                 continue;
@@ -225,7 +225,7 @@ fn verify_time_index(segment: &Segment, next: Option<&Segment>, places: &[Place]
         verified.problems.push(Problem {
             file: path,
             position: None,
-            what: format!("it does not end with the largest timestamp, {largest}"),
+            what: format!("the index does not end with the largest timestamp, {largest}"),
         });
     }
     Ok(())
@@ -242,7 +242,7 @@ fn verify_epochs(path: &Path, verified: &mut Verified) -> io::Result<()> {
     for line in text.lines().skip(2) {
         let read = line.split_once(' ').and_then(|(epoch, start)| Some((epoch.parse().ok()?, start.parse().ok()?)));
         let what = match (read, last) {
-            (None, _) => format!("'{line}' is no epoch and offset"),
+            (None, _) => format!("invalid entry '{line}': expected an epoch and an offset"),
             (Some((epoch, start)), Some(before)) if epoch <= before.0 || start < before.1 => {
                 format!("epoch {epoch} follows epoch {}", before.0)
             }
@@ -280,6 +280,6 @@ mod tests {
             let _ = fs::remove_dir_all(partitions[0].folder.join(crate::log::COMPACTING));
             found.extend(verify(&partitions[0]).expect("reads").problems);
         });
-        assert!(found.iter().any(|problem| problem.what.contains("belongs into the next segment")), "{found:?}");
+        assert!(found.iter().any(|problem| problem.what.contains("belongs in the next segment")), "{found:?}");
     }
 }

@@ -321,7 +321,7 @@ impl Log {
             let active = self.active();
             let file = Arc::clone(active.file(&self.folder)?);
             if file.bytes_len()? < active.bytes_len {
-                return Err(io::Error::other("the segment's file is shorter than it was: somebody has cut or exchanged it"));
+                return Err(io::Error::other("the segment file is shorter than expected: it was truncated or replaced externally"));
             }
             let appender = Appender::new(file, active.bytes_len, self.config.topic.segment_bytes.into());
             self.appender = Some(appender);

@@ -312,7 +312,7 @@ fn for_batches(source: &Source, file: &LogFile, mut each: impl FnMut(&BatchView<
         // No checksum is over it, and by it the newest record of a key is told from the others.
         let (first, last) = (batch.header().base_offset, batch.header().last_offset());
         if first < end || last < first || source.end.get() <= last {
-            let why = format!("the segment from {} is damaged at byte {position}: offset {first} has no place there", source.base);
+            let why = format!("segment {} is damaged at byte {position}: unexpected offset {first}", source.base);
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         end = last + 1;

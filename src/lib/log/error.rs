@@ -19,10 +19,13 @@ pub enum LogError {
         source: io::Error,
     },
     /// A write, a flush or a compaction's exchange failed before: what is on the disk is not known any more, so nothing is written until the node starts again.
-    #[error("the log is closed for writing since the disk failed for it, until the node starts again")]
+    #[error("the log is closed for writing after a disk failure, until the broker restarts")]
     Poisoned,
     /// Bytes amid a log are no batch, and to end it there would lose what no other node has.
-    #[error("{} is damaged at byte {position}, and whole records follow: klog log repair takes the damage out and keeps them", path.display())]
+    #[error(
+        "{} is damaged at byte {position}, and valid records follow: run 'klog log repair' to remove the damage and keep them",
+        path.display()
+    )]
     Damaged {
         /// The segment.
         path: PathBuf,
@@ -52,7 +55,7 @@ pub enum AppendError {
     #[error("the log cannot be written: {0}")]
     Io(#[from] io::Error),
     /// See [`LogError::Poisoned`].
-    #[error("the log is closed for writing since the disk failed for it, until the node starts again")]
+    #[error("the log is closed for writing after a disk failure, until the broker restarts")]
     Poisoned,
     /// The producer's sequence does not follow its last one.
     #[error("producer {producer_id}: sequence {sequence} does not follow {last_sequence}")]
@@ -65,7 +68,7 @@ pub enum AppendError {
         last_sequence: i32,
     },
     /// The batch begins with the sequence of one that was aborted.
-    #[error("producer {producer_id}: sequence {sequence} is that of records which were aborted")]
+    #[error("producer {producer_id}: sequence {sequence} belongs to aborted records")]
     SequenceAborted {
         /// The producer.
         producer_id: i64,
@@ -111,7 +114,7 @@ pub enum AppendError {
         current: i32,
     },
     /// A copied batch cannot be the log's next, by its offsets or its epoch.
-    #[error("a batch from offset {first} was copied to a log that ends at {end}")]
+    #[error("cannot append a replicated batch at offset {first}: the log end offset is {end}")]
     NotNext {
         /// The batch's base offset.
         first: i64,
@@ -119,7 +122,7 @@ pub enum AppendError {
         end: Offset,
     },
     /// A copied batch is damaged.
-    #[error("a copied batch is damaged: {0}")]
+    #[error("a replicated batch is damaged: {0}")]
     Damaged(#[from] RecordError),
 }
 
@@ -127,7 +130,7 @@ pub enum AppendError {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The offset lies before the start of the log or behind its end.
-    #[error("offset {from} lies outside of {start} to {end}")]
+    #[error("offset {from} is out of range ({start} to {end})")]
     OutOfRange {
         /// What was asked for.
         from: Offset,
@@ -140,10 +143,10 @@ pub enum ReadError {
     #[error("the log cannot be read: {0}")]
     Io(#[from] io::Error),
     /// These bytes are needed, and the caller may not wait for the disk: it loads them without the lock, and asks again.
-    #[error("what is to be read is not in memory")]
+    #[error("the requested data is not in the page cache")]
     OnDisk(Uncached),
     /// There is no batch where one must be.
-    #[error("the segment from {segment} is damaged at byte {position}: {source}")]
+    #[error("segment {segment} is damaged at byte {position}: {source}")]
     Damaged {
         /// The segment's first offset.
         segment: Offset,

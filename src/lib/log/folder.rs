@@ -56,7 +56,10 @@ pub enum FolderError {
         path: PathBuf,
     },
     /// Logs and indexes are written and read through maps.
-    #[error("the file system of {} maps no files (mmap): give a folder on another one (--data), or mount it with a cache", path.display())]
+    #[error(
+        "the file system of {} does not support mmap: use another file system (--data), or mount it with caching enabled",
+        path.display()
+    )]
     NoMaps {
         /// The folder.
         path: PathBuf,
@@ -70,7 +73,7 @@ pub enum FolderError {
         source: io::Error,
     },
     /// A file is there but does not say what it must.
-    #[error("{}: not a {what}", path.display())]
+    #[error("{}: not a valid {what}", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
@@ -180,7 +183,7 @@ impl DataFolder {
     pub fn check_in_place(&self) -> Result<(), FolderError> {
         match identity_of(&self.path).map_err(io_at(&self.path))? == self.identity {
             true => Ok(()),
-            false => Err(io_at(&self.path)(io::Error::other("it is another folder than the one that the node started with"))),
+            false => Err(io_at(&self.path)(io::Error::other("the directory was replaced after the broker started"))),
         }
     }
 
@@ -360,7 +363,7 @@ impl DataFolder {
         })();
         meta.map(Some).ok_or(FolderError::Malformed {
             path,
-            what: "meta.properties of a node, with the lines cluster.id=ID and node.id=N: put a copy back",
+            what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it from a backup",
         })
     }
 

@@ -163,7 +163,7 @@ impl Log {
         if listing.segments.keys().chain([&opened.log_start]).any(|offset| OFFSET_MAX < offset.get()) {
             return Err(LogError::Malformed {
                 path: folder,
-                what: "a segment's name, or the start that was noted, is beyond any log's offsets",
+                what: "a segment's base offset or the checkpointed log start offset is out of range",
             });
         }
         open_metadata(&folder, topic_id)?;
@@ -335,7 +335,10 @@ impl Log {
         let Some(segment) = self.segments.get(i) else { return Ok(()) };
         let path = Kind::Log.path(&self.folder, segment.base);
         match is_old_message(position, |at, into| segment.file(&self.folder)?.read_some_at(at, into)).map_err(io_at(&path))? {
-            true => Err(LogError::Malformed { path, what: "it has records as Kafka wrote them before 0.11, which klog cannot serve" }),
+            true => Err(LogError::Malformed {
+                path,
+                what: "the segment has records in the message format used before Kafka 0.11, which is not supported",
+            }),
             false => Ok(()),
         }
     }
@@ -603,15 +606,13 @@ fn is_youngest(pieces: &mut Pieces<'_>, mut position: u64, mut end: Offset, note
 /// How the name of a segment ends that Apache Kafka's compaction was about to put in the place of others, which may be gone already.
 pub const SWAP_ENDING: &str = "log.swap";
 /// What a person is told of such a file.
-pub const SWAP_LEFT: &str = "Apache Kafka ended amid a compaction, and records are in here alone: let it start once on this folder";
+pub const SWAP_LEFT: &str =
+    "Apache Kafka stopped during compaction, and some records exist only in this file: start Kafka once on this directory";
 
 /// What is in the folder, without what an earlier run was about to delete.
 fn open_listing(folder: &Path) -> Result<Listing, LogError> {
     if folder.is_symlink() && !folder.exists() {
-        return Err(LogError::Malformed {
-            path: folder.to_owned(),
-            what: "a link that leads nowhere: bring back what it led to, or remove it",
-        });
+        return Err(LogError::Malformed { path: folder.to_owned(), what: "broken symbolic link: restore its target or remove the link" });
     }
     std::fs::create_dir_all(folder).map_err(io_at(folder))?;
     remove_tree(&folder.join(COMPACTING)).map_err(io_at(folder))?;

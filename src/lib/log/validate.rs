@@ -56,13 +56,13 @@ impl ValidBatch {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
     /// Null, empty, or cut off before the first batch ends.
-    #[error("the partition's records hold no whole batch")]
+    #[error("the partition's records contain no complete batch")]
     NoBatch,
     /// A request has one batch for each partition.
-    #[error("the partition's records hold more than one batch")]
+    #[error("the partition's records contain more than one batch")]
     MoreThanOne,
     /// Message format 0 or 1.
-    #[error("message format {magic} is not taken any more: only record batches (format 2) are")]
+    #[error("message format {magic} is not supported: use record batches (format 2)")]
     OldFormat {
         /// The format.
         magic: i8,
@@ -71,13 +71,13 @@ pub enum InvalidBatch {
     #[error("corrupt batch: {0}")]
     Corrupt(RecordError),
     /// A producer's batch starts at offset 0, whatever the partition holds.
-    #[error("the batch's base offset is {base_offset}, a producer's is 0")]
+    #[error("invalid base offset {base_offset}: a produced batch must start at 0")]
     BaseOffset {
         /// As it stands.
         base_offset: i64,
     },
     /// The number of records does not fit the last offset delta.
-    #[error("the batch says that it has {records_count} records, and that the last one has offset delta {last_offset_delta}")]
+    #[error("invalid record count {records_count} for a batch with last offset delta {last_offset_delta}")]
     Count {
         /// As it stands.
         records_count: i32,
@@ -88,7 +88,7 @@ pub enum InvalidBatch {
     #[error("a producer may not write control records")]
     Control,
     /// A producer id without a sequence.
-    #[error("the batch has producer id {producer_id} and the base sequence {base_sequence}")]
+    #[error("invalid base sequence {base_sequence} in a batch with producer id {producer_id}")]
     Sequence {
         /// As it stands.
         producer_id: i64,
@@ -99,7 +99,7 @@ pub enum InvalidBatch {
     #[error("malformed records: {0}")]
     Malformed(RecordError),
     /// A codec that the request's version, or we, do not know.
-    #[error("compression codec {codec} may not be used here")]
+    #[error("compression codec {codec} is not supported for this request")]
     UnsupportedCompression {
         /// The codec's number.
         codec: u8,
@@ -121,13 +121,13 @@ pub enum InvalidBatch {
         bytes_max: usize,
     },
     /// A compacted topic needs a key in each record.
-    #[error("a record without a key cannot be kept on a compacted topic")]
+    #[error("a compacted topic cannot accept a record without a key")]
     NullKeys {
         /// Which records of the batch, from 0.
         indexes: Vec<i32>,
     },
     /// Timestamps outside the topic's bounds, or of the broker's kind.
-    #[error("record timestamps lie outside of message.timestamp.before.max.ms or message.timestamp.after.max.ms, or are no create times")]
+    #[error("record timestamps exceed message.timestamp.before.max.ms or message.timestamp.after.max.ms, or are not of type CreateTime")]
     Timestamps {
         /// Which records of the batch, from 0.
         indexes: Vec<i32>,

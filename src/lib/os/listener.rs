@@ -17,7 +17,7 @@ use rustix::net::connect_unspec;
 /// off, listens again. An error where there is no such socket; the descriptor is left alone then.
 pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     if descriptor < 0 {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "a descriptor is not negative"));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "a file descriptor must not be negative"));
     }
     // SAFETY: the descriptor is not one that any part of this process has opened and would close: `klog serve` takes it from its own command
     // line, and sees that it is none of its other listeners. One that is not open fails the first call below and is given back.
@@ -32,7 +32,7 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
         refused => {
             // Not ours after all.
             let _ = socket.into_raw_fd();
-            let why = refused.err().map_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no socket listens there"), io::Error::from);
+            let why = refused.err().map_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "not a listening socket"), io::Error::from);
             return Err(why);
         }
     }

@@ -36,7 +36,6 @@ pub fn check_not_planted(path: &Path) -> io::Result<()> {
     };
     let ways = [std::path::absolute(path), path.canonicalize()];
     let Some(planted) = ways.iter().flatten().flat_map(|way| way.ancestors()).find(is_planted) else { return Ok(()) };
-    let why =
-        "belongs to another user, and lies where anybody can make such a folder: run this as that user (sudo -u), or use another place";
+    let why = "belongs to another user and is in a world-writable directory: run as that user (sudo -u), or use another directory";
     Err(io::Error::other(format!("{} {why}", planted.display())))
 }

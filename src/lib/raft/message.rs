@@ -121,7 +121,7 @@ impl Message {
     pub fn decode(bytes: Bytes) -> Result<Message, RaftError> {
         let wire: WireMessage = decode(bytes)?;
         let bad = |what| RaftError::BadMessage { what };
-        let kind = usize::try_from(wire.kind).ok().and_then(|kind| KINDS.get(kind)).ok_or(bad("an unknown kind of message"))?;
+        let kind = usize::try_from(wire.kind).ok().and_then(|kind| KINDS.get(kind)).ok_or(bad("unknown message type"))?;
         let mut m = eraftpb::Message::default();
         m.set_msg_type(*kind);
         m.to = raft_id(wire.to)?;
@@ -147,13 +147,13 @@ impl Message {
             entries.push(entry);
         }
         if !entries.is_empty() && *kind != MessageType::MsgAppend {
-            return Err(bad("entries where none belong"));
+            return Err(bad("unexpected entries"));
         }
         m.set_entries(entries.into());
         match (wire.snapshot, *kind == MessageType::MsgSnapshot) {
             (Some(snapshot), true) => m.set_snapshot(snapshot_from_wire(snapshot)?),
             (None, false) => (),
-            (Some(_), false) | (None, true) => return Err(bad("a snapshot where none belongs, or none where one does")),
+            (Some(_), false) | (None, true) => return Err(bad("unexpected or missing snapshot")),
         }
         Ok(Message(m))
     }
@@ -184,7 +184,7 @@ pub(super) fn node_of(id: u64) -> Option<BrokerId> {
 }
 
 fn raft_id(node: i32) -> Result<u64, RaftError> {
-    BrokerId::new(node).map(raft_id_of).ok_or(RaftError::BadMessage { what: "the id of a node is negative" })
+    BrokerId::new(node).map(raft_id_of).ok_or(RaftError::BadMessage { what: "negative node id" })
 }
 
 pub(super) fn number(n: i64) -> Result<u64, RaftError> {
@@ -209,7 +209,7 @@ pub(super) fn decode<T: Wire>(bytes: Bytes) -> Result<T, RaftError> {
     let mut input = Reader::new(bytes);
     let value = T::get(VERSION, &mut input)?;
     if 0 < input.left() {
-        return Err(RaftError::BadMessage { what: "bytes behind the end" });
+        return Err(RaftError::BadMessage { what: "trailing bytes" });
     }
     Ok(value)
 }
@@ -236,7 +236,7 @@ pub(super) fn entry_from_wire(wire: WireEntry) -> Result<eraftpb::Entry, RaftErr
     if let Some(change) = wire.change {
         raft_id(change.node)?;
         if !(0..=2).contains(&change.kind) || !entry.data.is_empty() {
-            return Err(RaftError::BadMessage { what: "an unknown change of members" });
+            return Err(RaftError::BadMessage { what: "unknown membership change" });
         }
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         entry.context = encode(&change);
@@ -273,7 +273,7 @@ pub(super) fn members_from_wire(voters: &[i32], learners: &[i32]) -> Result<eraf
     let (voters, learners) = (ids(voters)?, ids(learners)?);
     let all: std::collections::BTreeSet<u64> = voters.iter().chain(&learners).copied().collect();
     if voters.is_empty() || all.len() != voters.len() + learners.len() {
-        return Err(RaftError::BadMessage { what: "no voter, or a member that is there twice" });
+        return Err(RaftError::BadMessage { what: "no voters, or a duplicate member" });
     }
     Ok((voters, learners).into())
 }

@@ -120,13 +120,13 @@ pub enum ChangeError {
     #[error(transparent)]
     NotLeader(#[from] NotLeader),
     /// An earlier change is not through yet, or the leader is so new that there may be one.
-    #[error("another change of the metadata quorum's members is under way")]
+    #[error("another membership change of the metadata quorum is in progress")]
     InProgress,
     /// It is so already.
-    #[error("the change of the metadata quorum's members changes nothing")]
+    #[error("the metadata quorum already has the requested membership")]
     Already,
     /// The leader cannot remove itself: leadership has to be handed over first.
-    #[error("the leader of the metadata quorum hands leadership over before it is removed")]
+    #[error("the leader of the metadata quorum must transfer leadership before it can be removed")]
     Leader,
 }
 
@@ -134,13 +134,13 @@ pub enum ChangeError {
 #[derive(Debug, thiserror::Error)]
 pub enum RaftError {
     /// The system refuses to read or write. The quorum is poisoned.
-    #[error("the files of the metadata quorum: {error}")]
+    #[error("cannot access the files of the metadata quorum: {error}")]
     Io {
         /// The system's reason.
         error: std::io::Error,
     },
     /// A file is something else.
-    #[error("{file} is not what klog writes there")]
+    #[error("{file} has an unrecognized format")]
     Foreign {
         /// The file's name.
         file: &'static str,
@@ -157,25 +157,25 @@ pub enum RaftError {
     #[error("{SNAPSHOT_FILE} is missing, or older than {LOG_FILE}")]
     NoSnapshot,
     /// There is only a snapshot, and the node would not wait to be told what came after it. Others may have become voters since.
-    #[error("{LOG_FILE} is missing or has nothing whole, and {SNAPSHOT_FILE} lacks what came after it")]
+    #[error("{LOG_FILE} is missing or has no valid entries, and {SNAPSHOT_FILE} alone may be out of date")]
     NoLog,
     /// An earlier write failed, so nobody knows what is on the disk.
     #[error("an earlier write of the metadata quorum failed")]
     Poisoned,
     /// The settings contradict each other.
-    #[error("the metadata quorum: {what}")]
+    #[error("invalid metadata quorum config: {what}")]
     BadConfig {
         /// What is wrong.
         what: &'static str,
     },
     /// A message that no sound node sends; it was dropped.
-    #[error("a message of the metadata quorum is wrong: {what}")]
+    #[error("invalid metadata quorum message: {what}")]
     BadMessage {
         /// What is wrong.
         what: &'static str,
     },
     /// A message that cannot be read.
-    #[error("a message of the metadata quorum cannot be read: {0}")]
+    #[error("cannot decode a metadata quorum message: {0}")]
     Decode(#[from] DecodeError),
 }
 

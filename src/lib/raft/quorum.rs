@@ -84,7 +84,7 @@ impl<D: Disk> Quorum<D> {
     /// Opens the store. The first [`Quorum::drain`] hands out the kept state and everything committed since; a sole voter leads after it.
     pub fn open(disk: D, config: QuorumConfig) -> Result<Quorum<D>, RaftError> {
         if config.heartbeat_ticks == 0 || config.election_ticks <= config.heartbeat_ticks {
-            return Err(RaftError::BadConfig { what: "the election timeout must be longer than the time between heartbeats" });
+            return Err(RaftError::BadConfig { what: "the election timeout must be longer than the heartbeat interval" });
         }
         let (wal, kept) = Wal::open(disk, fresh(&config))?;
         // A node that joins may have died between its first snapshot and its log.
@@ -108,7 +108,7 @@ impl<D: Disk> Quorum<D> {
         let state = kept.snapshot.as_ref().map(|snapshot| Output::Restore { index: applied, state: snapshot.data.clone() });
         let silent = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&settings, Store::new(kept), &silent)
-            .map_err(|_| RaftError::BadConfig { what: "the store's members make no quorum" })?;
+            .map_err(|_| RaftError::BadConfig { what: "the stored members do not form a valid quorum" })?;
         let mut quorum = Quorum {
             random: fastrand::Rng::with_seed(config.seed),
             fruitful_term: node.raft.term,
@@ -257,19 +257,21 @@ impl<D: Disk> Quorum<D> {
             return Some("a second leader in one term");
         }
         match m.get_msg_type() {
-            MessageType::MsgAppend if m.index == 0 || m.log_term == 0 || m.term < m.log_term => Some("entries that follow nothing"),
+            MessageType::MsgAppend if m.index == 0 || m.log_term == 0 || m.term < m.log_term => {
+                Some("entries without a valid previous index and term")
+            }
             MessageType::MsgSnapshot if m.term < m.get_snapshot().get_metadata().term => Some("a snapshot of a later term"),
             MessageType::MsgSnapshot if last_index.saturating_add(AHEAD_MAX) < m.get_snapshot().get_metadata().index => {
                 Some("its index is too far ahead")
             }
             MessageType::MsgAppendResponse if m.term == raft.term && last_index < m.index.max(m.commit) => {
-                Some("an answer about entries that don't exist")
+                Some("a response for entries that do not exist")
             }
             MessageType::MsgHeartbeatResponse if m.term == raft.term && last_index < m.commit => {
-                Some("an answer about entries that don't exist")
+                Some("a response for entries that do not exist")
             }
             MessageType::MsgTimeoutNow if m.term != raft.term || m.from != raft.leader_id => {
-                Some("leadership handed over by a node without")
+                Some("a leadership transfer from a node that is not the leader")
             }
             _ => None,
         }

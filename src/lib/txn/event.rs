@@ -175,13 +175,13 @@ pub enum TxnError {
     #[error("the producer id does not belong to the transactional id")]
     NotItsProducer,
     /// Another producer runs under the transactional id, or the transaction took too long.
-    #[error("a newer producer runs under the transactional id")]
+    #[error("the producer was fenced by a newer epoch of the transactional id")]
     Fenced,
     /// There is no transaction that could be ended so.
-    #[error("the transaction is in a state in which this cannot be done")]
+    #[error("the operation is not valid in the current transaction state")]
     InvalidState,
     /// The end of the transaction before is not written everywhere yet.
-    #[error("the transaction before has not ended everywhere yet")]
+    #[error("the previous transaction is still completing")]
     Busy,
     /// The caller has to bring a new producer id.
     #[error("a new producer id is needed")]
@@ -195,15 +195,15 @@ pub enum TxnError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFailure {
     /// This node does not lead the partition any more.
-    #[error("another node leads the partition now")]
+    #[error("this broker is no longer the partition leader")]
     NotLeader,
     /// Too few replicas, or not in time.
-    #[error("too few replicas are in sync, or they are late")]
+    #[error("not enough in-sync replicas, or replication timed out")]
     NotReplicated,
     /// More than a batch may hold.
-    #[error("more than a batch may hold")]
+    #[error("the maximum batch size was exceeded")]
     TooLarge,
     /// The disk refused.
-    #[error("the disk refused")]
+    #[error("the disk write failed")]
     Storage,
 }

@@ -130,7 +130,7 @@ pub enum TopicNameError {
     #[error("a topic name must not be empty")]
     Empty,
     /// More than [`limits::TOPIC_NAME_LEN_MAX`] bytes.
-    #[error("a topic name has at most {} characters, this one has {len}", limits::TOPIC_NAME_LEN_MAX)]
+    #[error("a topic name must have at most {} characters, but this one has {len}", limits::TOPIC_NAME_LEN_MAX)]
     TooLong {
         /// Its length.
         len: usize,
@@ -139,7 +139,7 @@ pub enum TopicNameError {
     #[error("a topic name must not be '.' or '..'")]
     Dots,
     /// A character outside the alphabet.
-    #[error("the topic name '{name}' holds {character:?}: only ASCII letters, digits, '.', '_' and '-' may stand in it")]
+    #[error("invalid character {character:?} in topic name '{name}': only ASCII letters, digits, '.', '_' and '-' are allowed")]
     BadCharacter {
         /// The name.
         name: String,

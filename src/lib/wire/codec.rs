@@ -24,7 +24,7 @@ pub enum DecodeError {
     #[error("the frame ends inside a value")]
     Truncated,
     /// A length below zero where null is not allowed, or a null length where it is not.
-    #[error("a length is negative, or null stands where null is not allowed")]
+    #[error("a length is negative, or a non-nullable field is null")]
     BadLength,
     /// A varint of more than the bytes that its type can have.
     #[error("a varint is too long")]

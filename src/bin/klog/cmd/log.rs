@@ -30,7 +30,7 @@ enum Shown {
 /// Writes batches or records.
 pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let shown = match (text(matches, "format"), matches.get_flag("json-lines")) {
-        (Some(_), true) => return Err(Failure::usage("-f and -J both say how records are written").into()),
+        (Some(_), true) => return Err(Failure::usage("-f and -J cannot be used together: both set the output format").into()),
         (Some(format), false) => Shown::Format(Box::new(Format::parse(format, b"")?)),
         (None, true) => Shown::JsonLines,
         (None, false) => Shown::Batches,
@@ -66,7 +66,7 @@ pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                         }
                     }
                     (Piece::Damage { position, bytes_len, why, .. }, _) => {
-                        Some(format!("byte {position}: {bytes_len} bytes are no batch: {why}"))
+                        Some(format!("byte {position}: {bytes_len} bytes are not a valid batch: {why}"))
                     }
                     (Piece::Room { .. }, _) => None,
                 };
@@ -96,8 +96,8 @@ fn find(matches: &ArgMatches) -> anyhow::Result<Vec<Partition>> {
     let path = Path::new(text(matches, "folder").unwrap_or_default());
     let found = inspect::partitions(path).with_context(|| path.display().to_string())?;
     if found.is_empty() {
-        let failure = Failure::failed("no_logs", format!("{}: no folder of a partition is in here", path.display()));
-        return Err(failure.hint("a data folder has folders named TOPIC-N").into());
+        let failure = Failure::failed("no_logs", format!("{}: no partition directories found", path.display()));
+        return Err(failure.hint("a data directory contains directories named TOPIC-N").into());
     }
     Ok(found)
 }
@@ -246,8 +246,8 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
     let folder = inspect::data_folder(Path::new(text(matches, "folder").unwrap_or_default()), &partitions);
     let hint = match DataFolder::is_in_use(&folder) {
-        true => "a broker runs on the folder, and what it is just writing looks like damage: verify again, or stop it first",
-        false => "klog log repair takes damage out and keeps what is whole",
+        true => "a broker is using this directory, and writes in progress can look like corruption; verify again, or stop the broker first",
+        false => "run 'klog log repair' to remove corrupt data and keep the valid batches",
     };
     Err(found.hint(hint).into())
 }
@@ -256,8 +256,10 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn refuse_root(partitions: &[Partition]) -> Result<(), Failure> {
     let of_user = |one: &Partition| Some((one.folder.clone(), one.folder.metadata().ok()?.uid())).filter(|(_, owner)| *owner != 0);
     let Some((folder, owner)) = partitions.iter().find_map(of_user).filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
-    let failure =
-        Failure::failed("other_user", format!("{} belongs to user {owner}, whose node could not open what root writes", folder.display()));
+    let failure = Failure::failed(
+        "other_user",
+        format!("{} belongs to user {owner}, whose broker could not open files written by root", folder.display()),
+    );
     Err(failure.hint(format!("run it as that user: sudo -u '#{owner}' klog log repair …")))
 }
 
@@ -267,7 +269,7 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let partitions = find(matches)?;
     let dry = talk.dry;
     let folder = inspect::data_folder(path, &partitions);
-    let in_use = || Failure::failed("in_use", format!("a broker runs on {}", folder.display())).hint("stop it first");
+    let in_use = || Failure::failed("in_use", format!("a broker is using {}", folder.display())).hint("stop the broker first");
     // Held to the end: a broker that starts meanwhile is told so.
     let _lock = match dry {
         true if DataFolder::is_in_use(&folder) => return Err(in_use().into()),
@@ -281,12 +283,12 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let is_needless = repaired.done.is_empty();
     if !dry && !is_needless {
         if !matches.get_flag("yes") && !talk.json {
-            repaired.done.iter().for_each(|repair| talk.warn(format!("{} {}", repair.file.display(), repair.what)));
+            repaired.done.iter().for_each(|repair| talk.warn(format!("{}: {}", repair.file.display(), repair.what)));
         }
-        talk.confirm(&format!("Make {}?", count_of(repaired.done.len() as u64, "repair")), matches.get_flag("yes"))?;
+        talk.confirm(&format!("Apply {}?", count_of(repaired.done.len() as u64, "repair")), matches.get_flag("yes"))?;
         // A clean end vouches for files that are about to change.
         match std::fs::remove_file(folder.join(".kafka_cleanshutdown")) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("removing .kafka_cleanshutdown"),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("cannot remove .kafka_cleanshutdown"),
             Ok(()) | Err(_) => {}
         }
         repaired = repair_all(&partitions, false)?;
@@ -300,8 +302,9 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // What a dry run leaves is also what it would have taken out.
     if !repaired.left.is_empty() && (!dry || is_needless) {
         repaired.left.iter().for_each(|problem| talk.warn(problem.to_string()));
-        let message = format!("{} that a repair does not mend", count_of(repaired.left.len() as u64, "problem"));
-        let hint = "a batch whose checksum is right stays; klog log dump shows its offsets, klog topic trim deletes all up to them";
+        let message = format!("{} cannot be repaired", count_of(repaired.left.len() as u64, "problem"));
+        let hint = "batches with a valid checksum are kept; find their offsets with 'klog log dump', \
+             then delete all records up to them with 'klog topic trim'";
         return Err(Failure::failed("damaged", message).hint(hint).into());
     }
     if is_needless {

@@ -40,12 +40,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     allow_descriptors();
     // A file that reaches `ulimit -f` is then refused like one on a full disk.
-    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("taking SIGXFSZ over")?;
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("cannot install the SIGXFSZ handler")?;
     let workers_count = klog::broker::prepare_workers();
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     crate::threads::check(workers_count + OWN_THREADS_MIN)?;
-    let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("starting the runtime")?;
+    let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
     let outcome = runtime.block_on(serve(config, talk));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();
@@ -101,8 +101,8 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     };
     let stopped = server.stop().await;
     let _ = tokio::time::timeout(LAST_WORDS_MAX, say_aside(notices.take(), talk)).await;
-    failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node cannot go on: {why}")))?;
-    stopped.map_err(|error| anyhow::anyhow!("the node stopped without writing everything down: {error}"))
+    failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node stopped after a fatal error: {why}")))?;
+    stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
 }
 
 /// Has it said what the node finds wrong in its data folder, and what has happened to it.
@@ -136,34 +136,38 @@ async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Ta
     while disk.changed().await.is_ok() {
         let before = std::mem::replace(&mut state, *disk.borrow_and_update());
         let line = match state {
-            DiskState::Full => format!("the disk of {data} is full: records are refused, or left to other nodes, until there is room"),
-            DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: start the node again once it is well"),
+            DiskState::Full => format!("the disk of {data} is full: writes are rejected or go to other nodes until space is freed"),
+            DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: fix the cause and restart the node"),
             DiskState::Unwritable => {
                 format!(
-                    "{data} cannot be written to (read-only, not this user's, or gone): records are refused, or left to other nodes, until it can"
+                    "{data} is not writable (read-only, owned by another user, or missing): \
+                     writes are rejected or go to other nodes until this is fixed"
                 )
             }
             DiskState::Faltering => {
-                format!("the disk of {data} gives errors, or hangs: other nodes lead until that passes, unless one of them is out, too")
+                format!(
+                    "the disk of {data} is returning errors or stalling: \
+                     other nodes take over leadership until it recovers, unless one of them is also unavailable"
+                )
             }
-            DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has had no trouble for a while"),
-            DiskState::Good if before == DiskState::Unwritable => format!("{data} can be written to again"),
-            DiskState::Good => format!("the disk of {data} has room again"),
+            DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has recovered"),
+            DiskState::Good if before == DiskState::Unwritable => format!("{data} is writable again"),
+            DiskState::Good => format!("the disk of {data} has free space again"),
         };
         say_aside(vec![line], talk).await;
     }
     std::future::pending().await
 }
 
-const COMPACTION_NEEDS: &str = "it needs whole segments (klog log verify), and room to write one more (segment.bytes)";
+const COMPACTION_NEEDS: &str = "it needs intact segments (check with 'klog log verify') and free space for one more (segment.bytes)";
 
 /// Says on stderr when compaction fails again and again: no client learns of that, and the logs only grow.
 async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Talk) -> Infallible {
     while failure.changed().await.is_ok() {
         let why = failure.borrow_and_update().clone();
         let line = match why {
-            Some(why) => format!("compaction fails and is tried again: {why}; {COMPACTION_NEEDS}"),
-            None => "compaction works again".to_owned(),
+            Some(why) => format!("compaction failed and will be retried: {why}; {COMPACTION_NEEDS}"),
+            None => "compaction has recovered".to_owned(),
         };
         say_aside(vec![line], talk).await;
     }
@@ -172,7 +176,7 @@ async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Tal
 
 fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
     if let Some(path) = crate::client_file::typed(matches) {
-        return Err(Failure::usage("-F names the properties of a client").hint(format!("-c {path} reads those of a node")).into());
+        return Err(Failure::usage("-F is for client properties").hint(format!("use '-c {path}' to load a broker config file")).into());
     }
     let mut config = ServerConfig::default();
     let mut given = Joining::default();
@@ -227,8 +231,8 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
     // Where nothing else names the one listener, what it advertises does.
     let mut names = bound.clients.iter().chain(told.clients.first().filter(|_| bound.clients.is_empty()));
     if let Some((name, _)) = told.clients.iter().find(|(name, _)| !names.clone().any(|(own, _)| own.eq_ignore_ascii_case(name))) {
-        return Err(Failure::usage(format!("advertised.listeners names {name}, and listeners does not"))
-            .hint(format!("{name}://HOST:PORT in listeners says where it is listened on")));
+        return Err(Failure::usage(format!("listener {name} is in advertised.listeners but not in listeners"))
+            .hint(format!("add {name}://HOST:PORT to listeners")));
     }
     let refused = |key: &'static str| move |why| Failure::usage(format!("{why} (in {key})"));
     let listen = |name: &str| bound.address_of(name).map(|at| listening(&everywhere(at)).map_err(refused("listeners"))).transpose();
@@ -277,8 +281,10 @@ fn check_alone(settings: &config::Settings, bound: &Listeners, told: &Listeners)
         told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };
     match kafka_keys::controllers(settings).find(|address| !is_own(address)) {
-        Some(other) => Err(Failure::usage(format!("controller.quorum.bootstrap.servers names {other}, which is no listener of this node"))
-            .hint("klog knows the other nodes by their ids: controller.quorum.voters=1@HOST:PORT,…, or --peers")),
+        Some(other) => {
+            Err(Failure::usage(format!("controller.quorum.bootstrap.servers contains {other}, which is not a listener of this node"))
+                .hint("list the voters with their node ids: use controller.quorum.voters=1@HOST:PORT,… or --peers"))
+        }
         None => Ok(()),
     }
 }
@@ -295,12 +301,12 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
     given.peers.iter().try_for_each(|peers| can_elect(config, peers))?;
     let internal_listen = given.internal_listen.ok_or_else(|| {
         let named = if is_named_by_kafka { "controller.quorum.voters" } else { "--peers" };
-        Failure::usage(format!("{named} names other nodes, and they do not know where to reach this one"))
-            .hint("--internal-listen HOST:PORT")
+        Failure::usage(format!("{named} lists other nodes, but this node has no inter-broker listener"))
+            .hint("add --internal-listen HOST:PORT")
     })?;
     let secret = given.secret.as_deref().and_then(Secret::new).ok_or_else(|| {
-        Failure::usage("a node that others join needs the secret of its cluster")
-            .hint(format!("{SECRET} in the environment, or `secret:` in the file of -c"))
+        Failure::usage("a node with an inter-broker listener requires the cluster secret")
+            .hint(format!("set {SECRET} in the environment, or 'secret:' in the config file (-c)"))
     })?;
     let alone = || BTreeMap::from([(config.node_id, internal_listen.clone())]);
     let voters = given.peers.unwrap_or_else(alone);
@@ -323,7 +329,7 @@ fn misleading(config: &ServerConfig) -> Option<String> {
     let internal_listen = &config.cluster.as_ref()?.internal_listen;
     let is_far = host_of(internal_listen).is_some_and(|host| !is_loopback(host));
     let is_near = config.listeners().iter().all(|each| each.advertise.is_none() && host_of(&each.listen).is_some_and(is_loopback));
-    let why = || format!("clients on other machines are sent to {}, and not here: --listen or --advertise says where", config.listen);
+    let why = || format!("clients on other machines cannot reach the advertised address {}; set --listen or --advertise", config.listen);
     (is_far && is_near).then(why)
 }
 
@@ -343,17 +349,17 @@ fn peers(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
         let parsed =
             peer.trim().split_once('@').and_then(|(id, address)| Some((id.parse().ok().and_then(BrokerId::new)?, advertised(address)?)));
         let Some((id, Advertised { host, port })) = parsed else {
-            return Err(format!("'{peer}' is not ID@HOST:PORT"));
+            return Err(format!("invalid peer '{peer}': expected ID@HOST:PORT"));
         };
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         if port == 0 && value.contains(',') {
-            return Err(format!("'{peer}' has port 0, at which the others cannot reach it"));
+            return Err(format!("invalid peer '{peer}': other nodes cannot connect to port 0"));
         }
         if peers.iter().any(|(other, known)| *other != id && *known == address) {
             return Err(format!("two nodes have the address {address}"));
         }
         if peers.insert(id, address).is_some() {
-            return Err(format!("node {id} stands twice in '{value}'"));
+            return Err(format!("duplicate node id {id} in '{value}'"));
         }
     }
     Ok(peers)
@@ -366,7 +372,8 @@ fn can_elect(config: &ServerConfig, peers: &BTreeMap<BrokerId, String>) -> Resul
         1 | 3 | 5 => Ok(()),
         _ if !peers.contains_key(&config.node_id) || klog::cluster::has_quorum(&config.data) => Ok(()),
         count => Err(Failure::usage(format!(
-            "{count} nodes cannot elect: --peers or controller.quorum.voters names 1, 3 or 5; others join without being named"
+            "cannot form a quorum of {count} voters: \
+             list 1, 3 or 5 in --peers or controller.quorum.voters; other nodes join without being listed"
         ))),
     }
 }
@@ -376,7 +383,7 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
     match name {
         "node-id" => {
             config.node_id =
-                value.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("'{value}' is no node id: it is 0 to 2147483647"))?;
+                value.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("invalid node id '{value}': expected 0 to 2147483647"))?;
         }
         "listen" => {
             config.listen = listening(value)?;
@@ -404,22 +411,22 @@ fn take_key(config: &mut ServerConfig, given: &mut Joining, setting: &str) -> Re
         _ => {}
     }
     let Some((flag, read)) = kafka_keys::flag_of(key, value, &config.settings) else { return Ok(()) };
-    read.and_then(|value| take(config, given, flag, &value)).map_err(|why| format!("{why} ({key} is --{flag} here)"))
+    read.and_then(|value| take(config, given, flag, &value)).map_err(|why| format!("{why} ({key} is equivalent to --{flag})"))
 }
 
 /// An address to listen on, or a socket that was handed over (`fd:N`).
 fn listening(value: &str) -> Result<String, String> {
     match value.starts_with("fd:") || advertised(value).is_some() {
         true => Ok(value.to_owned()),
-        false => Err(format!("'{value}' is not HOST:PORT")),
+        false => Err(format!("invalid address '{value}': expected HOST:PORT")),
     }
 }
 
 /// An address that clients are to be told.
 fn advertising(value: &str) -> Result<Advertised, String> {
-    let told = advertised(value).ok_or_else(|| format!("'{value}' is not HOST:PORT"))?;
+    let told = advertised(value).ok_or_else(|| format!("invalid address '{value}': expected HOST:PORT"))?;
     if told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-        return Err(format!("'{value}' leads clients to their own machine: say by which name or address they reach this one"));
+        return Err(format!("cannot advertise the wildcard address '{value}': use a host name or address that clients can reach"));
     }
     Ok(told)
 }
@@ -437,7 +444,7 @@ fn not_started(error: StartError) -> anyhow::Error {
     match &error {
         StartError::Listen { error: why, .. } if why.kind() == std::io::ErrorKind::AddrInUse => {
             Failure::failed("port_taken", error.to_string())
-                .hint("ss -ltnp shows who listens there; give another port, or 0 for any free one")
+                .hint("find the process with 'ss -ltnp', or use another port (0 selects a free one)")
                 .into()
         }
         _ => error.into(),
@@ -454,7 +461,7 @@ mod tests {
         let mut config = ServerConfig { data: folder.path().to_owned(), ..ServerConfig::default() };
         let (two, three) = (peers("1@h:1,2@h:2").expect("two"), peers("1@h:1,2@h:2,3@h:3").expect("three"));
         assert!(can_elect(&config, &three).is_ok());
-        assert!(can_elect(&config, &two).expect_err("one of two").message.contains("2 nodes cannot elect"));
+        assert!(can_elect(&config, &two).expect_err("one of two").message.contains("cannot form a quorum of 2 voters"));
         config.node_id = BrokerId::new(4).expect("not negative");
         assert!(can_elect(&config, &two).is_ok(), "it joins two that are there");
         config.node_id = BrokerId::new(1).expect("not negative");
@@ -531,17 +538,17 @@ mod tests {
         check("listen=a:1\nadvertise=b:2", "a:1 b:2 alone");
         check("listen=a:1\nlisteners=PLAINTEXT://c:3", "c:3 localhost:9092 alone");
         check("advertised.listeners=PLAINTEXT://a:1", "*:9092 a:1 alone");
-        check("advertised.listeners=PLAINTEXT://0.0.0.0:9092", "leads clients to their own machine");
+        check("advertised.listeners=PLAINTEXT://0.0.0.0:9092", "cannot advertise the wildcard address");
         check("advertised.listeners=PLAINTEXT://:9092", "*:9092 - alone");
         check("advertised.listeners=PLAINTEXT://kafka:9092\ncontroller.quorum.bootstrap.servers=kafka:9093", "kafka:9092 alone");
         check("controller.quorum.voters=1@localhost:9093", "alone");
         check("controller.quorum.voters=1@localhost:9093", "*:9093");
         check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "*:9092 localhost:9092 *:9093");
-        check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "names b:9093, which is no listener of this node");
-        check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "asks for TLS between nodes");
-        check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names asks for TLS");
+        check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "contains b:9093, which is not a listener of this node");
+        check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "requires TLS between nodes");
+        check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names requires TLS");
         check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "PLAINTEXT is to speak SASL_SSL");
-        check("controller.quorum.bootstrap.servers=localhost:9193", "names localhost:9193");
+        check("controller.quorum.bootstrap.servers=localhost:9193", "contains localhost:9193");
     }
 
     #[test]
@@ -564,14 +571,14 @@ mod tests {
         );
         check(&format!("{both} --set advertised.listeners=OUT://b:2 --listen a:1 --advertise a:2"), "IN a:1 a:2, OUT *:9092 b:2");
         check(&format!("{both} --set advertised.listeners=OUT://:9092"), "IN kafka:29092 -, OUT *:9092 -");
-        check(&format!("{both} --set advertised.listeners=SSL://a:1"), "advertised.listeners names SSL, and listeners does not");
-        let unnamed = "controller.listener.names does not name the controller's listener, which would take clients";
+        check(&format!("{both} --set advertised.listeners=SSL://a:1"), "listener SSL is in advertised.listeners but not in listeners");
+        let unnamed = "the controller listener is not in controller.listener.names, so it would accept client connections";
         check(&format!("{both} --set process.roles=broker,controller"), unnamed);
         check("--set listeners=IN://a:1,CONTROLLER://a:2 --set controller.listener.names=CONTROLER", unnamed);
         check(&format!("{both} --set controller.quorum.voters=1@a:9092 --set controller.listener.names=OTU"), unnamed);
-        check("--set listeners=IN://a:1,OUT://b", "'b' is not HOST:PORT (in listeners)");
+        check("--set listeners=IN://a:1,OUT://b", "invalid address 'b': expected HOST:PORT (in listeners)");
         check("--set advertised.listeners=OUT://b:2", "OUT 127.0.0.1:9092 b:2");
-        check("--set advertised.listeners=OUT://b:2,IN://a:1", "advertised.listeners names IN, and listeners does not");
+        check("--set advertised.listeners=OUT://b:2,IN://a:1", "listener IN is in advertised.listeners but not in listeners");
     }
 
     #[test]
@@ -608,13 +615,13 @@ mod tests {
         let shown: Vec<String> = read.iter().map(|(id, address)| format!("{id} {address}")).collect();
         assert_eq!(shown, ["1 127.0.0.1:1", "2 h:2", "3 [::1]:3"]);
         for (text, words) in [
-            ("", "not ID@HOST:PORT"),
-            ("1@h:1,1@h:2,3@h:3", "node 1 stands twice"),
-            ("-1@h:1", "not ID@HOST:PORT"),
-            ("h:1", "not ID@HOST:PORT"),
-            ("1@h", "not ID@HOST:PORT"),
-            ("1@http://h:1", "not ID@HOST:PORT"),
-            ("1@h:1,2@h:2,3@h:0", "has port 0"),
+            ("", "expected ID@HOST:PORT"),
+            ("1@h:1,1@h:2,3@h:3", "duplicate node id 1"),
+            ("-1@h:1", "expected ID@HOST:PORT"),
+            ("h:1", "expected ID@HOST:PORT"),
+            ("1@h", "expected ID@HOST:PORT"),
+            ("1@http://h:1", "expected ID@HOST:PORT"),
+            ("1@h:1,2@h:2,3@h:0", "cannot connect to port 0"),
             ("1@h:1,2@h:2,3@h:2", "two nodes have the address h:2"),
         ] {
             assert!(peers(text).expect_err(text).contains(words), "{text}");

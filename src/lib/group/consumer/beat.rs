@@ -104,7 +104,7 @@ pub enum BadBeat {
     #[error("RackId can't be empty.")]
     Rack,
     /// An epoch below −2.
-    #[error("MemberEpoch is invalid: 0 joins, -1 leaves, -2 leaves for a while.")]
+    #[error("MemberEpoch is invalid: use 0 to join, -1 to leave, or -2 to leave temporarily.")]
     Epoch,
     /// A pause of a member without a static name.
     #[error("InstanceId can't be null for a member that leaves with epoch -2.")]

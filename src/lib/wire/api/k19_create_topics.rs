@@ -56,7 +56,7 @@ message! {
 }
 
 /// What a broker lacks that has to be told both numbers (before KIP-464).
-pub const TOPIC_DEFAULTS: &str = "new topics without a number of partitions and of replicas";
+pub const TOPIC_DEFAULTS: &str = "creating topics with the default partition count or replication factor";
 
 pub(super) fn beyond(request: &CreateTopicsRequest, version: i16) -> Option<&'static str> {
     let leaves_open = |topic: &RequestTopic| topic.assignments.is_empty() && (topic.num_partitions == -1 || topic.replication_factor == -1);

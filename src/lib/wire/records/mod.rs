@@ -44,10 +44,10 @@ pub use skim::Skimmed;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The bytes end inside the batch. A reader of a fetch answer leaves such a tail alone; [`split_batches`] does so.
-    #[error("the batch is cut off")]
+    #[error("the batch is truncated")]
     Truncated,
     /// The length field cannot be that of a batch.
-    #[error("the batch says that it has {batch_len} bytes")]
+    #[error("invalid batch length {batch_len}")]
     BadLength {
         /// The field as it stands.
         batch_len: i32,
@@ -65,7 +65,7 @@ pub enum RecordError {
         magic: i8,
     },
     /// The checksum differs.
-    #[error("the batch's checksum is {stored:#010x}, its bytes have {computed:#010x}")]
+    #[error("batch checksum mismatch: stored {stored:#010x}, computed {computed:#010x}")]
     BadCrc {
         /// As the header has it.
         stored: u32,
@@ -79,13 +79,13 @@ pub enum RecordError {
         codec: u8,
     },
     /// The records do not unpack.
-    #[error("the records are no valid {codec} data")]
+    #[error("the records are not valid {codec} data")]
     BadCompression {
         /// What they should be packed by.
         codec: Compression,
     },
     /// Unpacked, the records would pass the caller's limit.
-    #[error("the records unpack to more than {bytes_max} bytes")]
+    #[error("the records decompress to more than {bytes_max} bytes")]
     TooLarge {
         /// The limit.
         bytes_max: usize,
@@ -97,7 +97,7 @@ pub enum RecordError {
         index: i32,
     },
     /// The header's number of records is below zero, or bytes are left after that many.
-    #[error("the batch does not hold the {records_count} records that it says")]
+    #[error("the batch does not match its declared record count of {records_count}")]
     BadCount {
         /// The field as it stands.
         records_count: i32,

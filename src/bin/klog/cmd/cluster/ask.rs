@@ -170,7 +170,7 @@ fn show_quorum(quorum: &QuorumInfo, talk: Talk) -> anyhow::Result<()> {
     let voters = quorum.voters.iter().map(|voter| row(voter, role(voter)));
     let rows: Vec<_> = voters.chain(quorum.observers.iter().map(|observer| row(observer, "observer"))).collect();
     talk.table(&["node", "role", "log end", "lag", "last fetch", "last caught up"], &rows)?;
-    talk.note(format!("leader {}, term {}, committed up to {}", or_dash(quorum.leader), quorum.term, quorum.committed));
+    talk.note(format!("leader {}, term {}, high watermark {}", or_dash(quorum.leader), quorum.term, quorum.committed));
     Ok(())
 }
 
@@ -182,14 +182,14 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let named = named(matches, &session, &mut report)?;
     if talk.dry {
         if unclean {
-            talk.note("where a replica that is not in sync leads, acknowledged records may be lost");
+            talk.note("an unclean leader election may lose acknowledged records");
         }
         would_lead(&session, named.as_deref(), unclean, &mut report)?;
         return report.finish();
     }
     if unclean {
         let what = named.as_ref().map_or_else(|| "all partitions without a leader".to_owned(), list_of);
-        let question = format!("Let replicas that are not in sync lead {what}? Acknowledged records may be lost.");
+        let question = format!("Run an unclean leader election for {what}? Acknowledged records may be lost.");
         session.confirm(talk, &question, matches.get_flag("yes"))?;
     }
     if named.as_ref().is_some_and(Vec::is_empty) {
@@ -198,8 +198,8 @@ pub fn elect(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let elected = session.wait(session.client.admin().elect_leaders(named.as_deref(), unclean))?;
     if unclean && elected.iter().any(|(tp, done)| done.is_ok() && tp.topic.as_str() == TRANSACTIONS_TOPIC) {
         talk.warn(
-            "a transaction that its coordinator has forgotten would be committed with the next one of its id: \
-             klog txn hanging --longer-than 0s shows them, before producers are back",
+            "a transaction that its coordinator lost would be committed with the next one of the same transactional id; \
+             check with 'klog txn hanging --longer-than 0s' before producers reconnect",
         );
     }
     for (tp, done) in elected {

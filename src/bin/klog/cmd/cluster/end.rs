@@ -28,8 +28,8 @@ pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.object(&json!({ "name": name, "stopped": ids }))?;
     }
     match ids.is_empty() {
-        true => talk.note(format!("cluster '{name}' did not run")),
-        false => talk.note(format!("cluster '{name}': node {} stopped; the data stay until klog cluster rm", list_of(ids))),
+        true => talk.note(format!("cluster '{name}' is not running")),
+        false => talk.note(format!("cluster '{name}': node {} stopped; data is kept until you run 'klog cluster rm'", list_of(ids))),
     }
     Ok(())
 }
@@ -58,17 +58,17 @@ pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     talk.confirm(&format!("Remove cluster '{name}' with all records in {}?", data.join(", ")), matches.get_flag("yes"))?;
     let cluster = runtime()?.block_on(Cluster::open(&home)).map_err(failure)?;
     if data_of(cluster.state()) != data || ids() != asked_about {
-        let message = format!("cluster '{name}' has changed since it was asked about; nothing was removed");
-        return Err(Failure::failed("changed", message).hint("klog cluster rm asks again").into());
+        let message = format!("cluster '{name}' changed while waiting for confirmation; nothing was removed");
+        return Err(Failure::failed("changed", message).hint("run 'klog cluster rm' again").into());
     }
     cluster.remove().map_err(failure)?;
     if talk.json {
         talk.object(&json!({ "name": name, "removed": true }))?;
     }
-    talk.note(format!("cluster '{name}' and its data are gone"));
+    talk.note(format!("removed cluster '{name}' and its data"));
     for data in data.iter().map(Path::new) {
         match has_quorum(data) {
-            true => talk.note(format!("{} stays, for it is another cluster's, too", data.display())),
+            true => talk.note(format!("kept {}: another cluster also uses it", data.display())),
             false => tell_if_left(data, talk),
         }
     }
@@ -79,7 +79,7 @@ pub fn rm(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 /// Says so where a folder is still there after klog has removed its own from it.
 pub fn tell_if_left(folder: &Path, talk: Talk) {
     if folder.exists() {
-        talk.note(format!("{} stays, for there is more in it", folder.display()));
+        talk.note(format!("kept {}: it contains other files", folder.display()));
     }
 }
 

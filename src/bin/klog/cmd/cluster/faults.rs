@@ -45,7 +45,8 @@ pub fn delay(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let id = node_id(text(matches, "node").unwrap_or_default())?;
     let ms = text(matches, "ms").unwrap_or_default();
     let ms = ms.parse().ok().filter(|ms| *ms <= klog::cluster::DELAY_MS_MAX);
-    let ms = ms.ok_or_else(|| Failure::usage(format!("a delay is a number of milliseconds up to {}", klog::cluster::DELAY_MS_MAX)))?;
+    let ms = ms
+        .ok_or_else(|| Failure::usage(format!("invalid delay: expected a number of milliseconds up to {}", klog::cluster::DELAY_MS_MAX)))?;
     change(matches, talk, async |cluster| cluster.delay(id, ms))
 }
 
@@ -71,10 +72,10 @@ fn show(state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
         talk.object(&json!({ "name": state.name, "cuts": state.cuts, "hidden": state.hidden, "delays_ms": state.delays }))?;
         return Ok(());
     }
-    let cuts = state.cuts.iter().map(|(one, other)| format!("{one} and {other} are cut off from each other"));
-    let hidden = state.hidden.iter().map(|id| format!("clients do not reach {id}"));
-    let delays = state.delays.iter().map(|(id, ms)| format!("{id} is {ms} ms away"));
+    let cuts = state.cuts.iter().map(|(one, other)| format!("nodes {one} and {other} cannot reach each other"));
+    let hidden = state.hidden.iter().map(|id| format!("clients cannot reach node {id}"));
+    let delays = state.delays.iter().map(|(id, ms)| format!("traffic from node {id} is delayed by {ms} ms"));
     let all: Vec<String> = cuts.chain(hidden).chain(delays).collect();
-    talk.note(if all.is_empty() { "nothing is wrong between the nodes".to_owned() } else { list_of(all).replace(',', "; ") });
+    talk.note(if all.is_empty() { "no network faults are active".to_owned() } else { list_of(all).replace(',', "; ") });
     Ok(())
 }

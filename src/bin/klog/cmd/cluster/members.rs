@@ -20,7 +20,7 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let port = match text(matches, "port").map(PortChoice::parse) {
         None | Some(Ok(PortChoice::Auto)) => None,
         Some(Ok(PortChoice::From(port))) => Some(port),
-        Some(Err(error)) => return Err(Failure::usage(format!("--port {error}")).into()),
+        Some(Err(error)) => return Err(Failure::usage(format!("--port: {error}")).into()),
     };
     let added = runtime()?.block_on(async {
         let mut ends = signals::ends()?;
@@ -29,10 +29,12 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let voters_count = |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
         let voted_count = voters_count(&cluster);
         if let Err(error) = interruptible_by(&mut ends, talk, "starting the node", cluster.add(id, port, &program)).await {
-            if interruptible_by(&mut ends, talk, "having the others forget it", cluster.forget(id)).await.is_err() {
-                talk.warn(format!("the others may still know node {id}: klog cluster add starts it again"));
+            if interruptible_by(&mut ends, talk, "unregistering the node", cluster.forget(id)).await.is_err() {
+                talk.warn(format!("node {id} may still be registered; run 'klog cluster add' to start it again"));
             } else if (voted_count, voters_count(&cluster)) == (1, 2) {
-                talk.warn("both nodes vote by now, so the cluster outlives neither: klog cluster add gives it a third");
+                talk.warn(
+                    "both nodes are now voters, so the cluster cannot survive the loss of either; add a third with 'klog cluster add'",
+                );
             }
             return Err(error);
         }
@@ -43,11 +45,11 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false => talk.line(format!("{id}\t{address}"))?,
         }
         let narrow = async { Ok(cluster.state().narrow_topics().await) };
-        for topic in interruptible_by(&mut ends, talk, "looking at the topics", narrow).await? {
-            talk.warn(format!("{topic} has too few replicas to outlive a node: klog topic replicas {topic} -r 3 gives it more"));
+        for topic in interruptible_by(&mut ends, talk, "checking internal topics", narrow).await? {
+            talk.warn(format!("{topic} has too few replicas to survive a node failure; run 'klog topic replicas {topic} -r 3'"));
             // It was made with what fewer nodes could give.
             if topic.as_str() == TRANSACTIONS_TOPIC {
-                talk.warn(format!("after that, klog topic config set {topic} min.insync.replicas=2 has two nodes hold each commit"));
+                talk.warn(format!("then run 'klog topic config set {topic} min.insync.replicas=2' to store each commit on two nodes"));
             }
         }
         Ok(())
@@ -63,20 +65,24 @@ pub fn decommission(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Nobody's turn is taken for a look and a question: others need not wait until it is answered.
     let state = Cluster::peek(&home).map_err(failure)?;
     // Nothing is to be undone yet: a signal ends this, and the question below, as it ends any program.
-    let mut moves = runtime.block_on(talk.waiting("asking what the node has", state.moves_off(id))).map_err(failure)?;
+    let mut moves = runtime.block_on(talk.waiting("planning reassignments", state.moves_off(id))).map_err(failure)?;
     if dry || !yes {
         show_moves(&moves, talk)?;
     }
     if !dry {
         let data = &state.node(id).map_err(failure)?.data;
-        let question = format!("Move {} off node {id}, then remove it with {}?", count_of(moves.len() as u64, "partition"), data.display());
+        let question = format!(
+            "Reassign {} from node {id}, then remove the node and its data in {}?",
+            count_of(moves.len() as u64, "partition"),
+            data.display()
+        );
         talk.confirm(&question, yes)?;
         moves = runtime.block_on(take_out(&home, id, talk))?;
         // Whoever said yes gets it done, also where nobody reads what is written.
         if yes {
             show_moves(&moves, talk)?;
         }
-        talk.note(format!("node {id} is out of cluster '{}'", state.name));
+        talk.note(format!("removed node {id} from cluster '{}'", state.name));
         tell_if_left(data, talk);
     }
     if talk.json {
@@ -107,13 +113,13 @@ async fn take_out(home: &Home, id: BrokerId, talk: Talk) -> anyhow::Result<Vec<M
         cluster.drain(id, &mut begun).await?;
         cluster.decommission(id, &mut begun).await
     };
-    if let Err(error) = interruptible_by(&mut ends, talk, "moving partitions and taking the node out", going).await {
-        if interruptible_by(&mut ends, talk, "taking back what still moves", cluster.call_off(id, &begun)).await.is_err() {
-            talk.warn(format!("partitions may still be moving off node {id}: klog topic replicas shows them"));
+    if let Err(error) = interruptible_by(&mut ends, talk, "reassigning partitions and removing the node", going).await {
+        if interruptible_by(&mut ends, talk, "cancelling reassignments", cluster.call_off(id, &begun)).await.is_err() {
+            talk.warn(format!("reassignments from node {id} may still be in progress; list them with 'klog topic replicas'"));
         }
         if begun.is_leaving && cluster.state().node(id).is_ok() {
-            let ways = format!("klog cluster decommission {id} finishes that, klog cluster restart {id} takes it back in");
-            talk.warn(format!("the others may have let node {id} go already: {ways}"));
+            let ways = format!("run 'klog cluster decommission {id}' to finish, or 'klog cluster restart {id}' to rejoin");
+            talk.warn(format!("node {id} may already be unregistered; {ways}"));
         }
         return Err(error);
     }

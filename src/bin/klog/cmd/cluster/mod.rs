@@ -38,7 +38,7 @@ pub fn runtime() -> anyhow::Result<Runtime> {
 
 /// This very binary, which nodes are started with.
 pub fn program() -> anyhow::Result<PathBuf> {
-    std::env::current_exe().context("finding klog's own binary")
+    std::env::current_exe().context("cannot find the path of the running executable")
 }
 
 /// The cluster that is meant.
@@ -52,8 +52,8 @@ fn home(matches: &ArgMatches) -> Result<Home, Failure> {
     // They say which cluster is meant to all other verbs, whatever the environment names.
     let other = typed.map_or(by_profile, |(brokers, flag)| (!are_its_own(brokers)).then_some(flag));
     if let Some(flag) = other.filter(|_| name.is_none()) {
-        let failure = Failure::usage(format!("this verb is for a local cluster, which {flag} does not choose"));
-        return Err(failure.hint("--name does; klog cluster list shows them"));
+        let failure = Failure::usage(format!("this subcommand manages a local cluster, which {flag} cannot select"));
+        return Err(failure.hint("select a cluster with --name; see 'klog cluster list'"));
     }
     let home = picked?;
     refuse_beside_exported(matches, &home, |other| !other.living().is_empty())?;
@@ -70,8 +70,9 @@ fn refuse_beside_exported(matches: &ArgMatches, meant: &Home, counts: impl Fn(&C
         other.name() != meant.name() && are_of(other, &brokers) && other.read().ok().flatten().is_some_and(|state| counts(&state))
     };
     let Some(other) = names().into_iter().flatten().filter_map(|name| Home::named(&name).ok()).find(fits) else { return Ok(()) };
-    let failure = Failure::usage(format!("KLOG_BROKERS names cluster '{}', and this verb would mean '{}'", other.name(), meant.name()));
-    Err(failure.hint("--name says which; klog cluster list shows them"))
+    let failure =
+        Failure::usage(format!("KLOG_BROKERS points to cluster '{}', but this subcommand would act on '{}'", other.name(), meant.name()));
+    Err(failure.hint("select a cluster with --name; see 'klog cluster list'"))
 }
 
 /// Whether these brokers, as they were typed, are all nodes of that cluster.
@@ -95,7 +96,9 @@ pub fn pick(typed: Option<&str>) -> Result<Home, Failure> {
 fn name(matches: &ArgMatches) -> Result<Option<&str>, Failure> {
     let plain = matches.try_get_one::<String>("cluster").ok().flatten().map(String::as_str);
     match (plain, text(matches, "name")) {
-        (Some(one), Some(other)) if one != other => Err(Failure::usage(format!("'{one}' or '{other}'? One cluster at a time"))),
+        (Some(one), Some(other)) if one != other => {
+            Err(Failure::usage(format!("conflicting cluster names '{one}' and '{other}': specify only one")))
+        }
         (plain, named) => Ok(plain.or(named)),
     }
 }
@@ -114,14 +117,19 @@ fn node_ids(matches: &ArgMatches) -> Result<Vec<BrokerId>, Failure> {
 
 fn node_id(word: &str) -> Result<BrokerId, Failure> {
     let id = word.parse().ok().and_then(BrokerId::new);
-    id.ok_or_else(|| Failure::usage(format!("'{word}' is no node: nodes have numbers")).hint("klog cluster status shows them"))
+    id.ok_or_else(|| {
+        Failure::usage(format!("invalid node id '{word}': expected a non-negative number"))
+            .hint("list the nodes with 'klog cluster status'")
+    })
 }
 
 /// A number of nodes.
 fn count(matches: &ArgMatches) -> Result<Option<usize>, Failure> {
     let Some(word) = text(matches, "nodes") else { return Ok(None) };
     let fits = word.parse().ok().filter(|count| (1..=klog::cluster::NODES_MAX).contains(count));
-    fits.map(Some).ok_or_else(|| Failure::usage(format!("-n wants a number of nodes from 1 to {}, not {word:?}", klog::cluster::NODES_MAX)))
+    fits.map(Some).ok_or_else(|| {
+        Failure::usage(format!("invalid value {word:?} for -n: expected a number of nodes from 1 to {}", klog::cluster::NODES_MAX))
+    })
 }
 
 /// Broker keys: those of a file, then those of the command line.
@@ -136,22 +144,27 @@ fn settings(matches: &ArgMatches, mut settings: BTreeMap<String, String>) -> Res
 fn tell_overruled(plan: &klog::cluster::Plan, talk: Talk) {
     let all = || plan.nodes.iter().flatten().map(|node| &node.settings).chain([&plan.settings]);
     for (keys, instead) in [
-        (&["node.id", "broker.id", "controller.quorum.voters"][..], "nodes are numbered from 1, or as in the file of klog cluster up -f"),
-        (&["log.dirs", "log.dir"], "klog cluster up --data DIR says where the data are"),
+        (
+            &["node.id", "broker.id", "controller.quorum.voters"][..],
+            "node ids start at 1, or come from the file given to 'klog cluster up -f'",
+        ),
+        (&["log.dirs", "log.dir"], "set the data directory with 'klog cluster up --data DIR'"),
     ] {
         for key in keys.iter().filter(|key| all().any(|settings| settings.contains_key(**key))) {
-            talk.warn(format!("{key} does not count in a local cluster: {instead}"));
+            talk.warn(format!("{key} is ignored in a local cluster: {instead}"));
         }
     }
     for key in all().flat_map(BTreeMap::keys).filter(|key| config::start_key(key).is_some_and(config::Key::is_sensitive)) {
-        talk.warn(format!("{key} does not count in a local cluster: the command line of a node would show it to everybody"));
+        talk.warn(format!("{key} is ignored in a local cluster: it would be visible to all users on the node's command line"));
     }
     if all().any(|settings| settings.contains_key("listeners")) {
-        talk.warn("the first address in listeners does not count in a local cluster: klog cluster up --port says where nodes listen");
+        talk.warn("the first address in listeners is ignored in a local cluster: set the ports with 'klog cluster up --port'");
     }
     let nodes_count = || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
     if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {
-        talk.warn("advertised.listeners is the same for all nodes, so clients find one at most: klog cluster up -f sets it for each");
+        talk.warn(
+            "advertised.listeners is the same for all nodes, so clients can reach at most one; set it per node with 'klog cluster up -f'",
+        );
     }
 }
 
@@ -180,7 +193,7 @@ fn unless_kept(error: anyhow::Error, home: &Home, up: &str) -> anyhow::Error {
     let keeps = |state: ClusterState| !state.settings.is_empty() || state.nodes.iter().any(|node| !node.settings.is_empty());
     match error.downcast::<Failure>() {
         Ok(failure) if failure.code == NOT_STARTED && home.read().ok().flatten().is_some_and(keeps) => {
-            let hint = format!("if it is a setting that it does not take: klog cluster {up} --unset KEY takes it back");
+            let hint = format!("if the node rejected a saved config, remove it with 'klog cluster {up} --unset KEY'");
             failure.hint(hint).into()
         }
         Ok(failure) => failure.into(),

@@ -26,7 +26,7 @@ pub fn kill(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn pause(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (home, ids, hang) = (home(matches)?, node_ids(matches)?, matches.get_flag("hang"));
     let mut report = report(talk);
-    runtime()?.block_on(interruptible(talk, "waiting until the others do without", async {
+    runtime()?.block_on(interruptible(talk, "waiting for failover", async {
         let mut cluster = Cluster::open(&home).await?;
         let mut paused = Vec::new();
         for id in ids {
@@ -39,8 +39,8 @@ pub fn pause(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             add(&mut report, id, "paused");
             match if hang { Ok(true) } else { cluster.let_clients_go(id).await } {
                 Ok(true) => (),
-                Ok(false) => talk.note(format!("no other node takes the place of node {id}: its clients stay connected and wait")),
-                Err(error) => talk.warn(format!("the clients of node {id} stay connected and wait: {error}")),
+                Ok(false) => talk.note(format!("no other node took over from node {id}: its clients stay connected and wait")),
+                Err(error) => talk.warn(format!("cannot disconnect the clients of node {id}, so they keep waiting: {error}")),
             }
         }
         Ok(())
@@ -54,10 +54,10 @@ fn tell_stranded(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let Some(state) = home(matches)?.read().ok().flatten().filter(|_| !talk.quiet) else { return Ok(()) };
     let topics = runtime()?.block_on(stranded(&state, &node_ids(matches)?));
     let Some(first) = topics.first() else { return Ok(()) };
-    let more = if topics.len() == 1 { String::new() } else { format!(" and of {}", count_of(topics.len() as u64 - 1, "other topic")) };
+    let more = if topics.len() == 1 { String::new() } else { format!(" and {}", count_of(topics.len() as u64 - 1, "other topic")) };
     talk.note(format!(
-        "partitions of '{first}'{more} have no replica on a node that runs: they cannot be used until one is back \
-         (topics have one replica unless -r or default.replication.factor says more)"
+        "partitions of '{first}'{more} have no replica on a running node and are offline until one returns \
+         (the replication factor is 1 unless set with -r or default.replication.factor)"
     ));
     Ok(())
 }
@@ -170,9 +170,12 @@ pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn tell(readiness: Readiness, talk: Talk) {
     match readiness {
         Readiness::TakesRecords => (),
-        Readiness::Hindered => talk.warn("some nodes are cut off from each other: replicas stay out of sync until klog cluster heal"),
+        Readiness::Hindered => talk.warn("some nodes cannot reach each other: replicas stay out of sync until you run 'klog cluster heal'"),
         Readiness::NotAwaited => {
-            talk.warn("too few of the nodes run or reach each other: those that were started take no records until more are, or klog cluster heal");
+            talk.warn(
+                "too few nodes are running or reachable: \
+                 the started nodes accept no records until you start more or run 'klog cluster heal'",
+            );
         }
     }
 }
@@ -187,7 +190,8 @@ pub async fn see_to_leaders(state: &ClusterState, started: &[BrokerId], talk: Ta
     let Some(partitions) = Status::of(state).await.partitions else { return };
     if 0 < partitions.heirless_count {
         talk.warn(format!(
-            "nobody is known to have all records of {} (klog topic describe --health offline): klog cluster elect --unclean goes on with what is left",
+            "no replica is known to have all records of {} (see 'klog topic describe --health offline'); \
+             run 'klog cluster elect --unclean' to continue with the remaining records",
             count_of(partitions.heirless_count as u64, "partition")
         ));
     } else if 0 < partitions.all_count && state.nodes.iter().all(|node| started.contains(&node.id())) {
@@ -223,7 +227,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 Err(error) => {
                     // What went wrong is told; that the same node does not come back alone either is no news.
                     let back = cluster.bring_back(&lived, &program);
-                    interruptible_by(&mut ends, talk, "starting again what ran", back).await.unwrap_or_default();
+                    interruptible_by(&mut ends, talk, "starting the stopped nodes again", back).await.unwrap_or_default();
                     return Err(unless_kept(error, &home, "up -d"));
                 }
             };
@@ -242,7 +246,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 see_to_leaders(cluster.state(), &ids, talk).await;
                 Ok(())
             };
-            interruptible_by(&mut ends, talk, "looking at the leaders", seeing).await?;
+            interruptible_by(&mut ends, talk, "checking partition leaders", seeing).await?;
         }
         anyhow::Ok(())
     })?;
@@ -268,11 +272,12 @@ fn in_turn(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<BrokerId>>,
 /// Waits until every partition has all its replicas in sync.
 async fn until_whole(cluster: &Cluster, ends: &mut Ends, talk: Talk) -> anyhow::Result<()> {
     let whole = async { Ok(klog::cluster::until_whole(cluster.state(), WHOLE_MAX).await) };
-    let Err(last) = interruptible_by(ends, talk, "waiting until no partition lacks a replica", whole).await? else { return Ok(()) };
-    let short = last.map_or_else(|| "no node answers".to_owned(), |of| format!("{} partitions lack a replica", of.short_count));
+    let Err(last) = interruptible_by(ends, talk, "waiting for all replicas to rejoin the ISR", whole).await? else { return Ok(()) };
+    let short =
+        last.map_or_else(|| "no node is responding".to_owned(), |of| format!("{} partitions are still under-replicated", of.short_count));
     let failure = Failure::failed(
         "under_replicated",
-        format!("{short} still, {} s after a restart; the other nodes were left alone", WHOLE_MAX.as_secs()),
+        format!("{short} {} s after a restart; the remaining nodes were not restarted", WHOLE_MAX.as_secs()),
     );
-    Err(failure.hint("klog topic describe --health under-replicated shows them").into())
+    Err(failure.hint("see 'klog topic describe --health under-replicated'").into())
 }

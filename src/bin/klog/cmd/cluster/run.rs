@@ -16,7 +16,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let nodes = count(matches)?.unwrap_or(NODES_DEFAULT);
     let words: Vec<OsString> = matches.get_many("command").unwrap_or_default().cloned().collect();
     if words.is_empty() {
-        return Err(Failure::usage("no command was given").hint("klog cluster run -- COMMAND…").into());
+        return Err(Failure::usage("no command was given").hint("use 'klog cluster run -- COMMAND…'").into());
     }
     let away = ThrowAway::new().map_err(failure)?;
     let plan = away.plan(program()?, nodes, settings(matches, BTreeMap::new())?);
@@ -42,7 +42,7 @@ async fn run_command(plan: &Plan, words: &[OsString], talk: Talk) -> anyhow::Res
     // The command has the cluster now, and may change it.
     drop(up);
     talk.explain(format!("{} in {}", state.brokers(), plan.home.folder().display()));
-    let died = |died: &Died| talk.warn(format!("node {} died while the command ran{}{}", died.id, how(died), last_words(died)));
+    let died = |died: &Died| talk.warn(format!("node {} died while the command was running{}{}", died.id, how(died), last_words(died)));
     let ended = cluster::run(&plan.home, &state, &plan.program, words, &mut ends, died).await;
     ended.map_err(|error| {
         let name = words.first().map(|word| word.to_string_lossy()).unwrap_or_default();
@@ -57,5 +57,5 @@ pub fn how(died: &Died) -> String {
 
 /// What it said last, ready to follow a sentence.
 pub fn last_words(died: &Died) -> String {
-    if died.last_words.is_empty() { String::new() } else { format!("; its last words:\n{}", died.last_words) }
+    if died.last_words.is_empty() { String::new() } else { format!("; last log lines:\n{}", died.last_words) }
 }

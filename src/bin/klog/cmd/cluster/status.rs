@@ -53,15 +53,15 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
     let rows = status.nodes.iter().map(|node| row(node).into_iter().take(shown).collect()).collect::<Vec<_>>();
     talk.table(&HEADERS[..shown], &rows)?;
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
-        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} of them have no leader") };
+        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
         let (name, brokers, all) = (&status.name, &status.brokers, count_of(all_count as u64, "partition"));
-        talk.note(format!("cluster '{name}' at {brokers}: {all}, {short_count} of them lack a replica{offline}"));
+        talk.note(format!("cluster '{name}' at {brokers}: {all}, {short_count} under-replicated{offline}"));
         let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
         if !status.nodes.iter().any(leads) {
-            talk.warn(format!("there is no controller, so nothing can be changed: {}", way_to_controller()));
+            talk.warn(format!("there is no controller, so metadata cannot be changed: {}", way_to_controller()));
         }
     } else if status.nodes.iter().any(|node| node.pid.is_some()) {
-        talk.warn("no node answers: they may be paused, cut off, or without a majority; klog cluster logs shows what they said");
+        talk.warn("no node is responding: the nodes may be paused, isolated or without a quorum; see 'klog cluster logs'");
     }
     Ok(())
 }

@@ -51,7 +51,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         })?;
         match tell(&up, began.elapsed(), talk) {
             // Who ends here leaves nodes behind that were to end with it.
-            Err(error) if !detach => talk.warn(format!("the brokers' addresses are not written: {error}")),
+            Err(error) if !detach => talk.warn(format!("cannot print the broker addresses: {error}")),
             told => told?,
         }
         if has_lost_state && matches!(up.came, Came::Started { .. }) {
@@ -87,8 +87,11 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
     let name = match (super::name(matches)?.map(str::to_owned).or(described.name), meant) {
         // All other verbs would go on to mean that one.
         (None, Some(folder)) if folder.contains('/') => {
-            let failure = Failure::usage(format!("{} is the cluster in {folder}, as inside of klog cluster run", cluster::VARIABLE));
-            return Err(failure.hint("klog cluster start N starts a node of it; klog cluster up NAME makes another").into());
+            let failure =
+                Failure::usage(format!("{} points to the cluster in {folder}, as it does inside 'klog cluster run'", cluster::VARIABLE));
+            return Err(failure
+                .hint("start one of its nodes with 'klog cluster start N', or create another cluster with 'klog cluster up NAME'")
+                .into());
         }
         (named, meant) => named.or(meant).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
     };
@@ -99,7 +102,7 @@ fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
     for settings in described.nodes.iter_mut().flatten().map(|node| &mut node.settings).chain([&mut described.settings]) {
         settings.retain(|key, _| !unset.contains(key));
     }
-    let port = text(matches, "port").map(PortChoice::parse).transpose().map_err(|error| Failure::usage(format!("--port {error}")))?;
+    let port = text(matches, "port").map(PortChoice::parse).transpose().map_err(|error| Failure::usage(format!("--port: {error}")))?;
     Ok(Plan {
         home,
         program: program()?,
@@ -126,7 +129,7 @@ fn tell_dropped(kept: &ClusterState, plan: &Plan, talk: Talk) {
         );
     }
     if plan.anew && !dropped.is_empty() {
-        talk.warn(format!("the cluster had settings that the file does not have, and they are taken back: {}", dropped.join(", ")));
+        talk.warn(format!("removed saved configs that are not in the file: {}", dropped.join(", ")));
     }
 }
 
@@ -134,7 +137,7 @@ fn tell_dropped(kept: &ClusterState, plan: &Plan, talk: Talk) {
 fn tell_lowered(kept: &ClusterState, state: &ClusterState, talk: Talk) {
     let lowered_on = |node: &NodeState| Some(lower_defaults(&kept.settings_of(kept.node(node.id()).ok()?), &state.settings_of(node)));
     for lowered in state.nodes.iter().filter_map(lowered_on).flatten().collect::<BTreeSet<_>>() {
-        talk.warn(format!("topics that go by their node's setting may delete records that they have kept: {lowered}"));
+        talk.warn(format!("topics that use the broker default may now delete records that they previously retained: {lowered}"));
     }
 }
 
@@ -158,7 +161,7 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
     match came {
         Came::Started { ids, readiness } => {
             let acknowledged = match readiness {
-                Readiness::TakesRecords => format!(", a record acknowledged by each after {} ms", took.as_millis()),
+                Readiness::TakesRecords => format!(", accepting records after {} ms", took.as_millis()),
                 Readiness::Hindered | Readiness::NotAwaited => String::new(),
             };
             talk.note(format!("cluster '{name}': node {} started{acknowledged}", list_of(ids)));
@@ -166,23 +169,17 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
         }
         Came::Already { found, paused } => {
             if *found {
-                talk.warn(format!("the state file of cluster '{name}' was gone; its nodes run and it was made again"));
+                talk.warn(format!("the state file of cluster '{name}' was missing and has been rebuilt from the running nodes"));
             }
-            talk.note(format!("cluster '{name}' is running already (node {})", list_of(state.ids())));
+            talk.note(format!("cluster '{name}' is already running (node {})", list_of(state.ids())));
             if !paused.is_empty() {
-                talk.warn(format!(
-                    "node {} is paused: klog cluster resume {} lets it go on",
-                    list_of(paused),
-                    list_of(paused).replace(',', " ")
-                ));
+                talk.warn(format!("node {} is paused; run 'klog cluster resume {}'", list_of(paused), list_of(paused).replace(',', " ")));
             }
         }
     }
     if !outdated.is_empty() {
         let nodes = list_of(outdated);
-        talk.warn(format!(
-            "node {nodes} runs on with the settings of its start: klog cluster restart --rolling gives it those that hold now"
-        ));
+        talk.warn(format!("node {nodes} is still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
     }
     let started = match came {
         Came::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
@@ -201,7 +198,7 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
 /// That a process runs does not say that it serves.
 async fn tell_silent(state: &ClusterState, talk: Talk) {
     for id in Status::of(state).await.nodes.iter().filter(|node| node.answers == Some(false)).map(|node| node.node.id()) {
-        talk.warn(format!("node {id} runs, and does not answer: klog cluster logs {id} may say why"));
+        talk.warn(format!("node {id} is running but not responding; see 'klog cluster logs {id}'"));
     }
 }
 
@@ -212,7 +209,8 @@ async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], ta
     if let Ok(Ok(differences)) = tokio::time::timeout(DIFFERENCES_MAX, asking).await {
         for difference in differences {
             talk.warn(format!(
-                "{difference} is left as it is: up only makes topics, klog topic apply changes them (its file has nothing but topics)"
+                "{difference} was not changed: 'up' only creates missing topics; \
+                 use 'klog topic apply' with a file that contains only topics"
             ));
         }
     }
@@ -221,7 +219,7 @@ async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], ta
 /// Shows what happens until a signal, then takes the cluster down.
 async fn stay(home: &Home, state: &ClusterState, mut ends: Ends, talk: Talk) -> anyhow::Result<()> {
     let draws = io::stdout().is_terminal() && !talk.json && !talk.quiet;
-    const END: &str = "^C takes it down";
+    const END: &str = "press Ctrl-C to stop the cluster";
     talk.note(END);
     // Each picture wipes away what was said before it, so that is said again below it.
     let mut said = VecDeque::new();
@@ -237,7 +235,7 @@ async fn stay(home: &Home, state: &ClusterState, mut ends: Ends, talk: Talk) -> 
                 tokio::select! {
                     _ = ends.next() => return down(home, ends, talk).await,
                     is_down = is_down(home) => if is_down {
-                        talk.note(format!("cluster '{}' was taken down", home.name()));
+                        talk.note(format!("cluster '{}' was stopped", home.name()));
                         return Ok(());
                     }
                 }
@@ -284,7 +282,7 @@ fn words_of(change: &Change) -> String {
 
 /// Stops all nodes; another signal kills them at once.
 async fn down(home: &Home, mut ends: Ends, talk: Talk) -> anyhow::Result<()> {
-    talk.note("stopping the nodes; ^C again kills them");
+    talk.note("stopping the nodes; press Ctrl-C again to kill them");
     let stop = async {
         let mut cluster = Cluster::open(home).await?;
         let ids = cluster.state().ids();

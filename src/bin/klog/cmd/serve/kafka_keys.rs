@@ -38,19 +38,19 @@ impl Listeners {
             let (name, address) = listener
                 .split_once("://")
                 .filter(|(name, _)| !name.is_empty())
-                .ok_or_else(|| Failure::usage(format!("'{listener}' in {key} is not NAME://HOST:PORT")))?;
+                .ok_or_else(|| Failure::usage(format!("invalid listener '{listener}' in {key}: expected NAME://HOST:PORT")))?;
             if is_controllers(set, name) {
                 read.controller.get_or_insert_with(|| address.to_owned());
             } else if read.address_of(name).is_some() {
-                return Err(Failure::usage(format!("{key} has two listeners that are named {name}"))
-                    .hint("each has a name of its own, and listener.security.protocol.map=NAME:PLAINTEXT,… says what it speaks"));
+                return Err(Failure::usage(format!("{key} has two listeners named {name}"))
+                    .hint("give each listener a unique name, and set its protocol with listener.security.protocol.map=NAME:PLAINTEXT,…"));
             } else {
                 read.clients.push((name.to_owned(), address.to_owned()));
             }
         }
         if read.clients.is_empty() {
             return Err(Failure::usage(format!("{key} has no listener for clients: '{list}'"))
-                .hint("every node of klog serves clients, so it needs one beside those of controller.listener.names"));
+                .hint("every node is also a broker; add a listener that is not in controller.listener.names"));
         }
         Ok(read)
     }
@@ -63,8 +63,10 @@ impl Listeners {
         };
         let is_misspelt = (has_role || is_voter) && !items_of(set, "controller.listener.names").all(is_listened_on);
         if 1 < self.clients.len() && (is_misspelt || (has_role && self.controller.is_none()) || self.address_of("CONTROLLER").is_some()) {
-            return Err(Failure::usage("controller.listener.names does not name the controller's listener, which would take clients")
-                .hint("controller.listener.names=NAME says which of listeners that is"));
+            return Err(Failure::usage(
+                "the controller listener is not in controller.listener.names, so it would accept client connections",
+            )
+            .hint("set controller.listener.names=NAME to its name in listeners"));
         }
         Ok(())
     }
@@ -79,8 +81,10 @@ impl Listeners {
 pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
     for key in ["security.inter.broker.protocol", "inter.broker.listener.name", "controller.listener.names"] {
         if items_of(set, key).any(|name| protocol_of(set, name).to_ascii_uppercase().ends_with("SSL")) {
-            return Err(Failure::usage(format!("{key} asks for TLS between nodes, and klog has none there"))
-                .hint("with PLAINTEXT there (listener.security.protocol.map) they know each other by the cluster's secret, and records travel in clear"));
+            return Err(Failure::usage(format!("{key} requires TLS between nodes, which is not supported")).hint(
+                "use PLAINTEXT (see listener.security.protocol.map): \
+                 nodes authenticate with the cluster secret, and records are sent unencrypted",
+            ));
         }
     }
     Ok(())
@@ -96,7 +100,7 @@ fn only(list: &str) -> Result<&str, String> {
     let mut items = items(list);
     match (items.next(), items.next()) {
         (Some(only), None) => Ok(only),
-        (_, _) => Err(format!("klog has one, not '{list}'")),
+        (_, _) => Err(format!("expected exactly one directory, got '{list}'")),
     }
 }
 
@@ -135,10 +139,10 @@ mod tests {
         for (listeners, expected) in [
             (" PLAINTEXT://[::1]:9092 ", r#"[("PLAINTEXT", "[::1]:9092")] None"#),
             ("controller://a:2,PLAINTEXT://:1,OPEN://a:1", r#"[("PLAINTEXT", ":1"), ("OPEN", "a:1")] Some("a:2")"#),
-            ("OPEN://a:1,open://a:2", "two listeners that are named open"),
+            ("OPEN://a:1,open://a:2", "two listeners named open"),
             ("CONTROLLER://a:2", "no listener for clients"),
-            ("a:1", "is not NAME://HOST:PORT"),
-            ("://a:1", "is not NAME://HOST:PORT"),
+            ("a:1", "expected NAME://HOST:PORT"),
+            ("://a:1", "expected NAME://HOST:PORT"),
         ] {
             let set = [("listeners", listeners), ("controller.listener.names", "CONTROLLER")];
             let got = match Listeners::of(&set.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), "listeners") {

@@ -14,7 +14,7 @@ use crate::text::providers::{PROVIDERS, Providers};
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
-    let reading = || format!("reading {}", path.display());
+    let reading = || format!("cannot read {}", path.display());
     if path.extension().is_some_and(|extension| extension == "properties") {
         // A file that was written for Kafka has several lines that are not for klog.
         let mut refused = Vec::new();
@@ -23,12 +23,12 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         for entry in entries {
             // The next line has become a part of this one, and whatever refuses the value later would show it.
             if !entry.key.ends_with(JAAS) && entry.value.contains(JAAS) {
-                refused.push(format!("line {}: it has {JAAS} in its value: does it end in a backslash?", entry.line));
+                refused.push(format!("line {}: the value contains {JAAS}: check for a trailing backslash", entry.line));
                 continue;
             }
             // As a password, the variable itself would let in whoever guesses it.
             if providers.is_lacking_in(&entry.value) {
-                refused.push(format!("line {}: it has a variable, ${{NAME:…}}, and {PROVIDERS} does not have that NAME", entry.line));
+                refused.push(format!("line {}: the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}", entry.line));
                 continue;
             }
             let Ok(value) = providers.resolved(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
@@ -37,10 +37,12 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
             let Err(why) = take(&entry.key, &value) else { continue };
             let why = match entry.key.as_str() {
                 // Who only takes it out has each node of a cluster run alone.
-                "zookeeper.connect" => "klog has no ZooKeeper: one node needs nothing in its place, several need controller.quorum.voters",
+                "zookeeper.connect" => {
+                    "ZooKeeper is not supported: remove this line, and set controller.quorum.voters for a multi-node cluster"
+                }
                 known if entry.value.is_empty() && start_key(known).is_some() => &why,
                 _ if entry.is_named() && !value.contains('=') => &why,
-                _ => "it is no setting that klog takes",
+                _ => "unknown or invalid config",
             };
             refused.push(format!("line {}: {why}", entry.line));
         }
@@ -72,7 +74,7 @@ impl<'de> Visitor<'de> for Settings<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of settings, such as `listen: 127.0.0.1:9092` (a file of KEY=VALUE is named *.properties)")
+        f.write_str("a mapping of configs, such as 'listen: 127.0.0.1:9092' (a KEY=VALUE file must be named *.properties)")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
@@ -118,7 +120,7 @@ mod tests {
             ("listen: a\n\nwrong: 7\n", "'7' is wrong at line 3"),
             ("a: 1\nb:\n", "b has no value"),
             ("a:\n  b: 1\n", "a takes one value"),
-            ("- a\n", "a mapping of settings"),
+            ("- a\n", "a mapping of configs"),
             ("log.segment.bytes: 1e9\nssl.key.password: 2024.10\n", "put it in quotes at line 2"),
             ("secret: -12345678901234567890123456789012\n", "put it in quotes"),
             ("secret: 12345678901234567890123456789012\n", "put it in quotes"),
