@@ -44,35 +44,37 @@ pub fn list(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (users, things, operations) = (principals(matches), things(matches), operations(matches));
     if users.is_empty() {
-        return Err(Failure::usage("whom is it for?").hint("--user NAME; --user '*' is everybody").into());
+        return Err(Failure::usage("no user specified").hint("use --user NAME, or --user '*' for all users").into());
     }
     if things.is_empty() {
-        return Err(Failure::usage("what is it about?").hint("--topic, --group, --txn-id or --cluster").into());
+        return Err(Failure::usage("no resource specified").hint("use --topic, --group, --txn-id or --cluster").into());
     }
     if let Some(operation) = operations.iter().find(|operation| !things.iter().any(|(kind, _)| can_be_done(**operation, *kind))) {
         let (kind, _) = things[0];
         let known: Vec<&str> = kind.operations().iter().map(|operation| operation.name()).collect();
-        let failure = Failure::usage(format!("nobody can {} a {}", operation.name(), kind.name()));
-        return Err(failure.hint(format!("a {} knows {} and all", kind.name(), known.join(", "))).into());
+        let failure = Failure::usage(format!("operation '{}' does not apply to a {}", operation.name(), kind.name()));
+        return Err(failure.hint(format!("valid operations for a {}: {}, all", kind.name(), known.join(", "))).into());
     }
     if let Some((kind, _)) = things.iter().find(|(kind, _)| !operations.iter().any(|operation| can_be_done(*operation, *kind))) {
         let named: Vec<&str> = operations.iter().map(|operation| operation.name()).collect();
-        let failure = Failure::usage(format!("nobody can {} a {}, so there is nothing to say of it", named.join(" or "), kind.name()));
-        return Err(failure.hint("rules for it need an operation of their own").into());
+        let failure = Failure::usage(format!("none of the given operations ({}) applies to a {}", named.join(", "), kind.name()));
+        return Err(failure.hint("add an operation for that resource, or omit the resource").into());
     }
     // A star elsewhere is an ordinary letter to brokers, and no name has it.
     if let Some((kind, name)) =
         things.iter().find(|(_, name)| name.ends_with(STAR) || pattern(name).0 != ANY && pattern(name).0.contains(ANY))
     {
-        let failure = Failure::usage(format!("{} '{name}': a * stands for the end of a name, and only there", kind.name()));
-        return Err(failure.hint(format!("'{}*' are all that begin so", name.split(['\\', '*']).next().unwrap_or_default())).into());
+        let failure = Failure::usage(format!("invalid {} pattern '{name}': * is allowed only as a trailing wildcard", kind.name()));
+        return Err(failure
+            .hint(format!("use '{}*' to match all names with that prefix", name.split(['\\', '*']).next().unwrap_or_default()))
+            .into());
     }
     refuse_what_means_nothing(&users, &things)?;
     let permission = if matches.get_flag("deny") { Permission::Deny } else { Permission::Allow };
     let host = text(matches, "from").unwrap_or(ANY);
     if host != ANY && host.parse::<IpAddr>().is_err() {
-        let failure = Failure::usage(format!("--from {host}: not an address, and brokers compare nothing else"));
-        return Err(failure.hint("such as 10.0.0.7 or ::1; without --from it counts for all").into());
+        let failure = Failure::usage(format!("invalid --from '{host}': expected an IP address"));
+        return Err(failure.hint("use an address such as 10.0.0.7 or ::1, or omit --from to match all hosts").into());
     }
     let mut acls = Vec::new();
     for principal in &users {
@@ -106,13 +108,14 @@ pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn refuse_what_means_nothing(users: &[String], things: &[(ResourceKind, &str)]) -> Result<(), Failure> {
     let mut names = users.iter().filter_map(|user| user.strip_prefix(USER));
     if let Some(user) = names.find(|user| user.is_empty() || pattern(user).1 == PatternType::Prefixed) {
-        return Err(Failure::usage(format!("--user '{user}': users are named in whole")).hint("--user for each; --user '*' is everybody"));
+        return Err(Failure::usage(format!("invalid --user '{user}': expected a full user name"))
+            .hint("repeat --user for each user, or use --user '*' for all users"));
     }
     for (_, name) in things.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY) {
         // `.` is no name, but it may begin one.
         let (beginning, how) = pattern(name);
         let whole = if how == PatternType::Prefixed && matches!(beginning, "." | "..") { "x" } else { beginning };
-        TopicName::new(whole).map_err(|error| Failure::usage(error.to_string()).hint("--topic for each"))?;
+        TopicName::new(whole).map_err(|error| Failure::usage(error.to_string()).hint("repeat --topic for each topic"))?;
     }
     Ok(())
 }
@@ -122,7 +125,9 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (users, things, operations) = (principals(matches), things(matches), operations(matches));
     let (host, only_deny) = (text(matches, "from"), matches.get_flag("deny"));
     if users.is_empty() && things.is_empty() && !matches.get_flag("all") {
-        return Err(Failure::usage("which rules?").hint("--user, --topic, --group, --txn-id, --cluster, or --all of them").into());
+        return Err(Failure::usage("no ACL filter specified")
+            .hint("use --user, --topic, --group, --txn-id or --cluster, or --all for every ACL")
+            .into());
     }
     let is_meant = |acl: &Acl| {
         (users.is_empty() || users.iter().any(|user| is_for(acl, user)))
@@ -135,12 +140,12 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let acls: Vec<Acl> = session.wait(admin.describe_acls())?.into_iter().filter(is_meant).collect();
     if acls.is_empty() {
-        let failure = Failure::failed("unknown_acl", "there is no such rule");
-        return Err(failure.hint("klog acl list shows what there is").into());
+        let failure = Failure::failed("unknown_acl", "no matching ACL");
+        return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
     let mut report = Report::new(talk, "acls", HEADERS);
     // A name that is mistyped beside others would keep its rights without a word.
-    let unknown = |what: String| Failure::failed("unknown_acl", format!("there is no such rule for {what}"));
+    let unknown = |what: String| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
     for user in users.iter().filter(|user| !acls.iter().any(|acl| is_for(acl, user))) {
         report.fail(json!({ "principal": user }), unknown(user.clone()));
     }
@@ -154,7 +159,7 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if !matches.get_flag("yes") {
         acls.iter().for_each(|acl| talk.note(acl.to_string()));
     }
-    session.confirm(talk, &format!("Remove {}?", count_of(acls.len() as u64, "rule")), matches.get_flag("yes"))?;
+    session.confirm(talk, &format!("Remove {}?", count_of(acls.len() as u64, "ACL")), matches.get_flag("yes"))?;
     for (acl, removed) in session.wait(admin.delete_acls(&acls))? {
         match removed {
             Ok(()) => add_row(&mut report, &acl),

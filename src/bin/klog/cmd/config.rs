@@ -58,9 +58,9 @@ pub fn describe(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Some(id) => ConfigResource::broker(id),
         None => {
             let all = brokers(&session)?;
-            let first = all.first().ok_or_else(|| Failure::failed("no_broker", "the cluster names no broker"))?;
+            let first = all.first().ok_or_else(|| Failure::failed("no_broker", "the cluster metadata lists no brokers"))?;
             if 1 < all.len() {
-                talk.note(format!("these are broker {}'s: --broker shows another's, klog config get all of them", first.name));
+                talk.note(format!("showing broker {}; use --broker for another broker, or 'klog config get' for all brokers", first.name));
             }
             first.clone()
         }
@@ -162,12 +162,15 @@ fn tell_consequences(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &Alter
     let (name, mut may_delete) = (&change.name, false);
     for (id, entries) in before {
         match entries.iter().find(|entry| entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source) {
-            Some(own) => talk.warn(format!("broker {id} keeps its own {name}={}: klog config unset {name} --broker {id}", value_of(own))),
+            Some(own) => talk.warn(format!(
+                "broker {id} overrides this with {name}={}; remove the override with 'klog config unset {name} --broker {id}'",
+                value_of(own)
+            )),
             None => may_delete |= has_topics_keep_less(entries, change, source),
         }
     }
     if may_delete {
-        talk.note(format!("by {name}, topics that do not set it themselves may then delete records that they have kept"));
+        talk.note(format!("changing {name} may delete existing records in topics that do not override it"));
     }
 }
 
@@ -188,12 +191,12 @@ fn has_topics_keep_less(entries: &[ConfigEntry], change: &AlterConfig, source: C
 }
 
 fn no_setting(key: &str) -> Failure {
-    Failure::failed("unknown_setting", format!("brokers have no setting '{key}'")).hint("klog config get -v lists them")
+    Failure::failed("unknown_setting", format!("unknown broker config '{key}'")).hint("list configs with 'klog config get -v'")
 }
 
 fn broker(matches: &ArgMatches) -> Result<Option<BrokerId>, Failure> {
     let id: Option<i32> = number(matches, "broker")?;
-    id.map(|id| BrokerId::new(id).ok_or_else(|| Failure::usage(format!("--broker {id}: ids begin at 0")))).transpose()
+    id.map(|id| BrokerId::new(id).ok_or_else(|| Failure::usage(format!("invalid --broker '{id}': expected 0 or greater")))).transpose()
 }
 
 fn brokers(session: &Session) -> anyhow::Result<Vec<ConfigResource>> {

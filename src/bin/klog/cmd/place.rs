@@ -89,7 +89,7 @@ impl Ends {
         for (tp, last) in wanted {
             if let Some((_, end)) = self.of(&tp).filter(|(_, end)| *end < last) {
                 let who = format!("klog txn producers {}", tp.topic);
-                talk.warn(format!("{tp} is {done} up to offset {end} of {last}: a transaction is open there ({who})"));
+                talk.warn(format!("{tp} is {done} only up to offset {end} of {last} because of an open transaction; see '{who}'"));
             }
         }
     }
@@ -136,7 +136,7 @@ pub async fn cut_ends<'a>(
     for (tp, listed) in listed.into_iter().flatten() {
         let ends = listed.ok().and_then(|listed| listed.offset).zip(doubted.get(&tp));
         if let Some((now, was)) = ends.filter(|(now, was)| now < *was) {
-            talk.warn(format!("{tp} went up to offset {was}, and has lost records since: it is read up to {now}"));
+            talk.warn(format!("{tp} was truncated and no longer ends at offset {was}; reading up to {now}"));
             cut.push((tp, now));
         }
     }
@@ -150,9 +150,7 @@ pub fn tell_jump(talk: Talk, fetched: &Fetched, end: Option<Offset>) {
         tell_skipped(talk, tp, skipped, end);
     }
     if let Some(Range { start, end: was }) = fetched.rewound() {
-        talk.warn(format!(
-            "{tp}: the log ends before offset {was}, or was cut there: it is read from {start} on, and records may come again"
-        ));
+        talk.warn(format!("{tp}: the log ends or was truncated before offset {was}; resuming from {start}, so records may be repeated"));
     }
 }
 
@@ -160,7 +158,7 @@ pub fn tell_jump(talk: Talk, fetched: &Fetched, end: Option<Offset>) {
 pub fn tell_skipped(talk: Talk, tp: &TopicPartition, skipped: Range<Offset>, end: Option<Offset>) {
     let (first, behind) = (skipped.start, end.map_or(skipped.end, |end| end.min(skipped.end)));
     if first < behind {
-        talk.warn(format!("{tp}: offset {first} was trimmed away before it was read: all before {behind} is left out"));
+        talk.warn(format!("{tp}: offset {first} was deleted before it was read; skipping to offset {behind}"));
     }
 }
 

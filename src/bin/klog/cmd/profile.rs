@@ -72,13 +72,13 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Profiles::change(|file| {
         let is_new = !file.profiles.contains_key(name);
         if is_new && brokers.is_none() {
-            return Err(Failure::usage(format!("a new profile needs brokers: klog profile set {} -b HOST:PORT", word(name))));
+            return Err(Failure::usage(format!("a new profile needs brokers; run: klog profile set {} -b HOST:PORT", word(name))));
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {
             // Nobody has typed that the login of the brokers before is for these.
             if by == Some(&given.path) && !session::is_of(brokers, profile) && !std::mem::take(&mut profile.properties).is_empty() {
-                talk.note(format!("{} names other brokers: the properties that '{name}' had are taken out", given.path));
+                talk.note(format!("{} specifies different brokers; removing the previous properties of profile '{name}'", given.path));
             }
             brokers.clone_into(&mut profile.brokers);
             profile.properties.remove(BROKERS);
@@ -92,7 +92,7 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         Ok(())
     })?;
     if given.has_variables {
-        talk.note(format!("'{name}' keeps what the variables of {} stand for now, passwords too", given.path));
+        talk.note(format!("profile '{name}' stores the current values of the variables in {}, including passwords", given.path));
     }
     done(name, "set", talk)
 }
@@ -174,5 +174,5 @@ fn done(name: &str, result: &str, talk: Talk) -> anyhow::Result<()> {
 }
 
 fn unknown(file: &Profiles, name: &str) -> Failure {
-    Failure::failed("unknown_profile", format!("there is no profile '{name}'")).hint(file.known())
+    Failure::failed("unknown_profile", format!("profile '{name}' does not exist")).hint(file.known())
 }

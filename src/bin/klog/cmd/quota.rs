@@ -27,17 +27,17 @@ pub fn list(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let read = |text: &str| -> Result<(String, Option<f64>), Failure> {
         let (key, value) = setting(text)?;
-        let value = value.parse().map_err(|_| Failure::usage(format!("{text}: '{value}' is no number")))?;
+        let value = value.parse().map_err(|_| Failure::usage(format!("invalid quota '{text}': '{value}' is not a number")))?;
         Ok((key.to_owned(), Some(value)))
     };
     let limits = texts(matches, "limit").into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
     if let Some(user) = text(matches, "user").filter(|user| user.ends_with('*') || user.starts_with("User:")) {
-        let failure = Failure::usage(format!("--user '{user}' would hold back nobody: a quota names a user as they log in"));
-        return Err(failure.hint("--user NAME; --user-defaults is for everybody").into());
+        let failure = Failure::usage(format!("invalid --user '{user}': expected an exact user name, without 'User:' or wildcards"));
+        return Err(failure.hint("use --user NAME, or --user-defaults for all users").into());
     }
     if let Some(id) = text(matches, "client-id").filter(|id| id.ends_with('*')) {
-        let failure = Failure::usage(format!("--client-id '{id}' would hold back nobody: a quota names a client id in whole"));
-        return Err(failure.hint("--client-defaults is for all").into());
+        let failure = Failure::usage(format!("invalid --client-id '{id}': expected an exact client id, without wildcards"));
+        return Err(failure.hint("use --client-defaults for all clients").into());
     }
     let of = somebody(matches)?;
     alter(&Session::open(matches, talk)?, talk, &of, &limits)
@@ -53,7 +53,7 @@ pub fn remove(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let known = known.into_iter().find(|(owner, _)| owner.len() == of.len()).map(|(_, limits)| limits).unwrap_or_default();
     if let Some(missing) = keys.iter().find(|key| !known.contains_key(*key)).cloned().or(known.is_empty().then(|| "quota".to_owned())) {
         let failure = Failure::failed("no_quota", format!("{} has no {missing}", named(&of)));
-        return Err(failure.hint("klog quota list shows what there is").into());
+        return Err(failure.hint("list quotas with 'klog quota list'").into());
     }
     if keys.is_empty() {
         keys = known.into_keys().collect();
@@ -80,7 +80,7 @@ fn owner(matches: &ArgMatches) -> Result<QuotaOwner, Failure> {
     let mut owner = QuotaOwner::new();
     for (kind, default) in [("user", "user-defaults"), ("client-id", "client-defaults"), ("ip", "ip-defaults")] {
         match (text(matches, kind), matches.get_flag(default)) {
-            (Some(_), true) => return Err(Failure::usage(format!("--{kind} and --{default}: one of them"))),
+            (Some(_), true) => return Err(Failure::usage(format!("--{kind} and --{default} are mutually exclusive"))),
             (Some(name), false) => _ = owner.insert(kind.to_owned(), Some(name.to_owned())),
             (None, true) => _ = owner.insert(kind.to_owned(), None),
             (None, false) => (),
@@ -93,14 +93,13 @@ fn somebody(matches: &ArgMatches) -> Result<QuotaOwner, Failure> {
     let owner = owner(matches)?;
     match owner.is_empty() {
         true => {
-            Err(Failure::usage("whose quota is it?").hint("--user, --client-id or --ip, or one of their defaults, such as --user-defaults"))
+            Err(Failure::usage("no quota entity specified").hint("use --user, --client-id, --ip, or a default such as --user-defaults"))
         }
         false => Ok(owner),
     }
 }
 
 fn named(of: &QuotaOwner) -> String {
-    let each =
-        of.iter().map(|(kind, name)| name.as_ref().map_or_else(|| format!("the default of {kind}"), |name| format!("{kind} '{name}'")));
+    let each = of.iter().map(|(kind, name)| name.as_ref().map_or_else(|| format!("the default {kind}"), |name| format!("{kind} '{name}'")));
     each.collect::<Vec<_>>().join(" with ")
 }

@@ -48,7 +48,8 @@ impl Retention {
         let ms = kept.take_if(is_expired).filter(|ms| from.and_then(ask).is_none_or(|source_ms| *ms < source_ms))?;
         let (target, time) = (to.1, show_time(oldest.0));
         Some(format!(
-            "'{target}' has retention.ms={ms}, and may soon delete records as old as that of {time}: with retention.ms=-1 it keeps them"
+            "'{target}' has retention.ms={ms} and may soon delete records with timestamps as old as {time}; set \
+             retention.ms=-1 to keep them"
         ))
     }
 }

@@ -97,7 +97,7 @@ pub fn lower_defaults(before: &Settings, after: &Settings) -> Vec<String> {
         let value = |fixed| Some(Layers { node: &none, cluster: &none, fixed }.own(key, &none)?.to_string());
         let (was, is) = (value(before)?, value(after)?);
         // Any of them may be compacted.
-        keeps_less("compact", key.name, &is, &was).then(|| format!("{}={is} (it was {was})", key.name))
+        keeps_less("compact", key.name, &is, &was).then(|| format!("{}={is} (was {was})", key.name))
     });
     lowered.collect()
 }

@@ -57,25 +57,25 @@ pub fn password(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
     let user = text(matches, "user").unwrap_or_default();
     if let Some(name) = user.strip_prefix("User:").filter(|_| is_new) {
-        let failure = Failure::usage(format!("'{user}' is how an access rule names a user, who logs in without that beginning"));
-        return Err(failure.hint(format!("klog user create {}", word(name))).into());
+        let failure = Failure::usage(format!("invalid user name '{user}': the 'User:' prefix is only for ACL principals"));
+        return Err(failure.hint(format!("run: klog user create {}", word(name))).into());
     }
     let iterations: Option<i32> = number(matches, "iterations")?;
     if let Some(iterations) = iterations.filter(|count| !(Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX).contains(count)) {
         let allowed = format!("{} to {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX);
-        return Err(Failure::usage(format!("--iterations {iterations}: brokers take {allowed}")).into());
+        return Err(Failure::usage(format!("invalid --iterations '{iterations}': expected {allowed}")).into());
     }
     let session = Session::open_current(matches, talk)?;
     let admin = session.client.admin();
     let known = session.wait(known(&admin, user))?;
     match (is_new, known.is_empty()) {
         (true, false) => {
-            let failure = Failure::failed("user_exists", format!("there is a user '{user}'"));
-            return Err(failure.hint(format!("klog user password {} gives them another password", word(user))).into());
+            let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
+            return Err(failure.hint(format!("to change the password, run: klog user password {}", word(user))).into());
         }
         (false, true) => {
-            let failure = Failure::failed("unknown_user", format!("there is no user '{user}'"));
-            return Err(failure.hint(format!("klog user create {} makes them", word(user))).into());
+            let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist"));
+            return Err(failure.hint(format!("to create the user, run: klog user create {}", word(user))).into());
         }
         (true, true) | (false, false) => (),
     }
@@ -92,7 +92,7 @@ fn set(matches: &ArgMatches, talk: Talk, is_new: bool) -> anyhow::Result<()> {
     let credentials: Vec<ScramCredential> = wanted.iter().map(credential).collect();
     session.wait(set_all(&admin, user, &credentials, &password, talk))?;
     for left in known.iter().filter(|known| !wanted.contains(&known.mechanism)) {
-        talk.warn(format!("by {} '{user}' still logs in with the old password", left.mechanism.name()));
+        talk.warn(format!("user '{user}' can still authenticate with the old password using {}", left.mechanism.name()));
     }
     let mut report = Report::new(talk, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|known| add(&mut report, user, known));
@@ -106,7 +106,7 @@ async fn set_all(admin: &Admin, user: &str, credentials: &[ScramCredential], pas
         let done = admin.alter_user(user, &changes).await;
         // Who changes their own password and loses the answer cannot even log in to ask again.
         if done.as_ref().is_err_and(|error| error.is_retriable() || matches!(error, ClientError::Login { .. })) {
-            talk.warn(format!("no answer came: '{user}' may have the new password for {} all the same", mechanisms_of(some)));
+            talk.warn(format!("no response from the broker: the password of '{user}' may have been set for {}", mechanisms_of(some)));
         }
         done
     };
@@ -117,7 +117,7 @@ async fn set_all(admin: &Admin, user: &str, credentials: &[ScramCredential], pas
     for (done_count, one) in credentials.chunks(1).enumerate() {
         if let Err(error) = set(one).await {
             if 0 < done_count {
-                talk.warn(format!("'{user}' has the new password for {}", mechanisms_of(&credentials[..done_count])));
+                talk.warn(format!("the password of '{user}' was set for {}", mechanisms_of(&credentials[..done_count])));
             }
             return Err(error);
         }
@@ -162,7 +162,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                         Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
                         // Brokers take one mechanism of a user at a time.
                         Err(error) => match wanted.find(has) {
-                            Some(left) => return Err(error).context(format!("'{user}' can still log in, at least by {left}")),
+                            Some(left) => return Err(error).context(format!("user '{user}' can still authenticate, at least with {left}")),
                             None => return Err(error.into()),
                         },
                         Ok(()) => true,
@@ -173,9 +173,9 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         });
         match deleted {
             Ok(gone) if gone.is_empty() => {
-                let which = only.map_or(String::new(), |only| format!(" with {only}"));
-                let failure = Failure::failed("unknown_user", format!("there is no user '{user}'{which}"));
-                report.fail(json!({ "user": user }), failure.hint("klog user list shows them"));
+                let which = only.map_or(String::new(), |only| format!(" for {only}"));
+                let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist{which}"));
+                report.fail(json!({ "user": user }), failure.hint("list users with 'klog user list'"));
             }
             Ok(gone) => gone.iter().for_each(|mechanism| {
                 let object = json!({ "user": user, "mechanism": mechanism.name(), "deleted": !dry });
@@ -198,15 +198,15 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
         (true, _) => line_of_stdin()?,
         (false, Ok(password)) => password,
         (false, Err(_)) if io::stdin().is_terminal() && io::stderr().is_terminal() => {
-            let password = ask(&format!("New password of {user}: "))?;
-            if ask("Once more: ")? != password {
-                return Err(Failure::failed("password", "the two differ; nothing was done"));
+            let password = ask(&format!("New password for {user}: "))?;
+            if ask("Retype password: ")? != password {
+                return Err(Failure::failed("password", "passwords do not match; nothing was changed"));
             }
             password
         }
         (false, Err(_)) => {
-            return Err(Failure::failed("password", format!("no password for '{user}': there is no terminal to ask on"))
-                .hint(format!("{NEW_PASSWORD} in the environment{}", from_stdin.map_or("", |_| ", or --password-stdin"))));
+            return Err(Failure::failed("password", format!("cannot prompt for the password of '{user}': no terminal"))
+                .hint(format!("set {NEW_PASSWORD} in the environment{}", from_stdin.map_or("", |_| ", or use --password-stdin"))));
         }
     };
     if given.is_empty() {
@@ -237,13 +237,16 @@ fn ask(question: &str) -> Result<String, Failure> {
     let _ = writeln!(io::stderr());
     if is_interrupted {
         signals::as_by_key(Signal::SIGINT);
-        return Err(Failure::interrupted("nothing was done"));
+        return Err(Failure::interrupted("interrupted; nothing was changed"));
     }
     let line = line.and_then(|line| String::from_utf8(line).map_err(io::Error::other)).map_err(unread)?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.contains(|letter: char| letter.is_control() && letter != '\t') {
-        return Err(Failure::failed("password", "a key like ^Z or an arrow would be part of the password; nothing was done")
-            .hint("type it again; a password with such characters can be piped in"));
+        return Err(Failure::failed(
+            "password",
+            "the password contains a control character (such as ^Z or an arrow key); nothing was changed",
+        )
+        .hint("type it again, or pipe in a password that needs such characters"));
     }
     Ok(password.to_owned())
 }

@@ -14,9 +14,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let session = Session::open(matches, talk)?;
     let committed = super::positions(&session, group)?;
     if committed.is_empty() {
-        let failure = Failure::failed("nothing_committed", format!("group '{group}' has committed nothing"));
+        let failure = Failure::failed("nothing_committed", format!("group '{group}' has no committed offsets"));
         return Err(failure
-            .hint("klog group list shows what there is; positions in topics that this user may not describe are not told")
+            .hint("list groups with 'klog group list'; offsets are hidden for topics that you are not authorized to describe")
             .into());
     }
     if talk.json {

@@ -27,13 +27,13 @@ const UNKNOWN: &str = "unknown_group";
 
 /// A group that was named and is not there.
 pub fn unknown(group: &str) -> Failure {
-    Failure::failed(UNKNOWN, format!("there is no group '{group}'")).hint("klog group list shows what there is")
+    Failure::failed(UNKNOWN, format!("group '{group}' does not exist")).hint("list groups with 'klog group list'")
 }
 
 /// A share group was named.
 pub fn share_group(group: &str) -> Failure {
-    let message = format!("group '{group}' is a share group, whose positions klog can neither read nor move");
-    Failure::failed("group_type", message).hint("Kafka's kafka-share-groups.sh can")
+    let message = format!("group '{group}' is a share group: klog cannot read or change its offsets");
+    Failure::failed("group_type", message).hint("use Kafka's kafka-share-groups.sh")
 }
 
 /// What a group has committed; an error for a share group.
@@ -72,7 +72,7 @@ pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<Stri
     let unused = patterns.iter().filter(|(_, pattern)| !found.iter().any(|group| pattern.is_match(group)));
     missing.extend(unused.map(|(text, _)| Missing {
         name: text.clone(),
-        failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'")).hint("klog group list shows what there is"),
+        failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'")).hint("list groups with 'klog group list'"),
     }));
     Ok((found, missing))
 }
@@ -134,7 +134,7 @@ impl Lags {
                 (None, Some(code)) => ClientError::broker(tp.to_string(), code, None).to_string(),
                 (None, None) => ClientError::NoLeader { tp: tp.clone() }.to_string(),
             };
-            talk.warn(format!("the lag in {} is not known: {why}", count_of(lags.untold.len() as u64, "partition")));
+            talk.warn(format!("cannot compute lag for {}: {why}", count_of(lags.untold.len() as u64, "partition")));
         }
         Ok(lags)
     }
@@ -180,7 +180,7 @@ impl Lags {
         let count = self.uncounted(&group.info, &group.committed);
         if 0 < count && self.total(&group.committed).is_some() {
             let (name, records) = (&group.info.group, count_of(count, "record"));
-            talk.warn(format!("the lag of group '{name}' leaves out partitions in which it has committed nothing, with {records}"));
+            talk.warn(format!("the lag of group '{name}' excludes {records} in partitions without a committed offset"));
         }
     }
 

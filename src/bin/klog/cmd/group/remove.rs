@@ -35,10 +35,10 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let (admin, watched) = (session.client.admin(), if yes { &[] } else { &groups[..] });
         let positions = || session.wait(together(watched.iter().map(async |group| admin.group_offsets(group, None).await.ok())));
         let before = positions();
-        session.confirm(talk, &format!("Delete {} with all that was committed?", groups.join(", ")), yes)?;
+        session.confirm(talk, &format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
         let mut both = before.into_iter().zip(positions()).zip(watched);
         if let Some((_, group)) = both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now) {
-            return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
+            return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
         }
         for (group, outcome) in session.wait(session.client.admin().delete_groups(&groups))? {
             match outcome {
@@ -69,8 +69,10 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         // Brokers leave out the positions in topics that somebody may not see.
         match TopicName::new(topic).map(|name| session.wait(session.client.topic_now(&name, false))) {
             Ok(Err(error)) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => report.fail(object, error),
-            Ok(_) | Err(_) => report
-                .fail(object, Failure::failed("nothing_committed", format!("group '{group}' has committed nothing for topic '{topic}'"))),
+            Ok(_) | Err(_) => report.fail(
+                object,
+                Failure::failed("nothing_committed", format!("group '{group}' has no committed offsets for topic '{topic}'")),
+            ),
         }
     }
     if talk.dry {
@@ -89,7 +91,7 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     } else if !tps.is_empty() {
         session.confirm(
             talk,
-            &format!("Forget what group {group} committed for {}?", count_of(tps.len() as u64, "partition")),
+            &format!("Delete the committed offsets of group '{group}' for {}?", count_of(tps.len() as u64, "partition")),
             matches.get_flag("yes"),
         )?;
         for (tp, outcome) in session.wait(admin.delete_group_offsets(group, &tps))? {
@@ -107,7 +109,7 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let group = text(matches, "group").unwrap_or_default();
     let named = names(matches, "member");
     if named.is_empty() != matches.get_flag("all") {
-        return Err(Failure::usage("name members, or say --all").into());
+        return Err(Failure::usage("specify either members or --all").into());
     }
     let session = Session::open(matches, talk)?;
     let admin = session.client.admin();
@@ -118,7 +120,7 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             return Err(unknown(group).into());
         }
         if info.members_count().is_none() {
-            let message = format!("group '{group}' is a {} group, whose members klog cannot put out", info.kind.as_str());
+            let message = format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
             return Err(Failure::failed("group_type", message).hint("stop the application instead").into());
         }
         members.extend(info.members);
@@ -128,7 +130,10 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "members", &["group", "member", "client", "result"]);
     for name in named.iter().filter(|name| !members.iter().any(|member| is(member, name))) {
         let failure = Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
-        report.fail(json!({ "group": group, "member": name }), failure.hint(format!("klog group describe {} shows them", word(group))));
+        report.fail(
+            json!({ "group": group, "member": name }),
+            failure.hint(format!("to list members, run: klog group describe {}", word(group))),
+        );
     }
     members.retain(|member| named.is_empty() || named.iter().any(|name| is(member, name)));
     let row = |member: &GroupMember, result: &str| vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()];
@@ -138,10 +143,10 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     } else if !members.is_empty() {
         session.confirm(
             talk,
-            &format!("Put {} out of group {group}?", count_of(members.len() as u64, "member")),
+            &format!("Remove {} from group '{group}'?", count_of(members.len() as u64, "member")),
             matches.get_flag("yes"),
         )?;
-        let outcomes = session.wait(admin.remove_members(group, &members, "put out by klog group kick"))?;
+        let outcomes = session.wait(admin.remove_members(group, &members, "removed by klog group kick"))?;
         for (member, (_, outcome)) in members.iter().zip(outcomes) {
             match outcome {
                 Ok(()) => report.add(row(member, "put out"), object(member)),

@@ -45,14 +45,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let nothing = |why: String| Failure::failed("nothing_to_reset", why);
         let of_topics = if texts(matches, "topic").is_empty() { "" } else { " for these topics" };
         return Err(match &target {
-            Target::Group(other) => nothing(format!("group '{other}' has committed nothing{of_topics} that '{group}' could go by")),
-            Target::File(path) => nothing(format!("{path} names no position of group '{group}'{of_topics}")),
+            Target::Group(other) => nothing(format!("group '{other}' has no committed offsets{of_topics} to copy to '{group}'")),
+            Target::File(path) => nothing(format!("{path} contains no offsets of group '{group}'{of_topics}")),
             Target::Current | Target::Shift(_) if !of_topics.is_empty() => {
-                nothing(format!("group '{group}' has committed nothing{of_topics} that could be moved"))
-                    .hint("--to earliest, latest, N or @TIME")
+                nothing(format!("group '{group}' has no committed offsets{of_topics}")).hint("use --to earliest, latest, N or @TIME")
             }
             Target::Edge(_) | Target::Current | Target::Shift(_) => {
-                nothing(format!("group '{group}' has committed nothing that could be moved")).hint("-t TOPIC names what it shall read")
+                nothing(format!("group '{group}' has no committed offsets to reset")).hint("select topics with -t TOPIC")
             }
         }
         .into());
@@ -62,7 +61,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let beside = committed.keys().filter(|tp| scope.is_none() && topics.contains(tp.topic.as_str()));
     let left_out: Vec<&TopicPartition> = scope.iter().flatten().chain(beside).filter(|tp| !plan.contains_key(tp)).collect();
     if !left_out.is_empty() && !matches!(target, Target::Edge(_)) {
-        talk.warn(format!("left out, for there is no position to go by: {}", list_of(left_out)));
+        talk.warn(format!("skipping partitions with no offset to reset to: {}", list_of(left_out)));
     }
     let dry = talk.dry;
     let from = |tp: &TopicPartition| committed.get(tp).map(|committed| committed.offset);
@@ -86,10 +85,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let rows: Vec<Vec<String>> = plan.iter().map(|(tp, to)| row(tp, *to)).collect();
         talk.table(HEADERS, &rows)?;
     }
-    let question = format!("Move {} of group {group}?", count_of(plan.len() as u64, "partition"));
+    let question = format!("Reset the offsets of group '{group}' for {}?", count_of(plan.len() as u64, "partition"));
     session.confirm_about(talk, &question, yes, &topics)?;
     if !yes && super::positions(&session, group)? != committed {
-        return Err(Failure::outdated(&format!("group '{group}' has committed")).into());
+        return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
     }
     // A position that is taken over as it is keeps what was said with it, and the epoch by which a reader sees that the log was cut below it.
     let taken = match &target {
@@ -111,7 +110,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let kept_for = offsets.iter().any(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
     if committed.values().any(|at| Keeper::of(&at.metadata).is_some()) {
         talk.note(format!(
-            "group '{group}' has the positions of a mirror or a copy: one that runs now is no member, and commits over them"
+            "group '{group}' holds the offsets of a mirror or topic copy; a running one is not a group member and will \
+             overwrite this reset"
         ));
     }
     for (tp, outcome) in session.wait(session.client.admin().commit_group_offsets(group, &offsets, kept_for))? {
@@ -135,7 +135,8 @@ fn target(text: &str, now_ms: i64) -> Result<Target, Failure> {
         return Ok(Target::Current);
     }
     let refused = || {
-        Failure::usage(format!("--to {text}: not a place")).hint("earliest, latest, current, N, +N, -N, @TIME, file:FILE or group:OTHER")
+        Failure::usage(format!("invalid offset '{text}' for --to"))
+            .hint("use earliest, latest, current, N, +N, -N, @TIME (such as @2026-12-01), file:FILE or group:OTHER")
     };
     match parse_edge(text, now_ms).map_err(|_| refused())?.unless_ahead(now_ms)? {
         Edge::Stored => Err(refused()),
@@ -150,15 +151,17 @@ fn refuse_active(session: &Session, group: &str) -> anyhow::Result<()> {
     for (_, info) in session.wait(session.client.admin().describe_groups(&[group.to_owned()]))? {
         let info = info?;
         if info.members_count().is_none() {
-            let text = format!("{} group '{group}' is {} with members, which would commit over it", info.kind.as_str(), info.state);
-            return Err(Failure::failed("group_active", text).hint("stop them first").into());
+            let text = format!("cannot reset offsets: {} group '{group}' is {} and has active members", info.kind.as_str(), info.state);
+            return Err(Failure::failed("group_active", text).hint("stop the application first").into());
         }
         if !info.members.is_empty() {
             let clients: BTreeSet<&str> = info.members.iter().map(|member| member.client_id.as_str()).collect();
             let clients = clients.into_iter().collect::<Vec<_>>().join(", ");
-            let members = count_of(info.members.len() as u64, "member");
-            let text = format!("group '{group}' is {} with {members} ({clients}), which would commit over it", info.state);
-            return Err(Failure::failed("group_active", text).hint("stop them first; klog group kick puts them out").into());
+            let members = count_of(info.members.len() as u64, "active member");
+            let text = format!("cannot reset offsets: group '{group}' is {} and has {members} ({clients})", info.state);
+            return Err(Failure::failed("group_active", text)
+                .hint("stop the consumers first, or remove them with 'klog group kick'")
+                .into());
         }
     }
     Ok(())
@@ -223,7 +226,7 @@ fn plan(
     let mut ends = Ends::read(session, &tps)?;
     // One that nobody has named, and in which the group has never been, is left out.
     for (_, error) in ends.failed.extract_if(.., |(tp, _)| !is_typed && wanted.is_none() && !committed.contains_key(tp)) {
-        talk.warn(format!("{error}: it is left out"));
+        talk.warn(format!("{error}; skipping this partition"));
     }
     let ends = ends.whole()?;
     // A time that has lost its @, or an offset of another cluster.
@@ -234,7 +237,7 @@ fn plan(
     };
     let beyond: Vec<_> = tps.iter().filter(|tp| named(tp).zip(ends.of(tp)).is_some_and(|(offset, (_, end))| end < offset)).collect();
     if !beyond.is_empty() {
-        talk.warn(format!("the offset is beyond the end, so all records are passed over: {}", list_of(beyond)));
+        talk.warn(format!("the offset is past the end of the log, so the group will skip all records in: {}", list_of(beyond)));
     }
     let Target::Edge(edge) = target else {
         let clamp = |tp: TopicPartition| {

@@ -41,10 +41,10 @@ impl Mirror {
                 Err(error) => whole = self.refuse(Missing::Group(group.clone()), error.into()).and(whole),
                 Ok((committed, unsure)) => {
                     if let Some(error) = unsure {
-                        whole = Err(error).with_context(|| format!("group {group} is not moved everywhere"));
+                        whole = Err(error).with_context(|| format!("cannot sync all offsets of group '{group}'"));
                     }
                     if let Some((tp, error)) = committed.keys().find_map(|tp| unknown.remove_entry(tp)) {
-                        whole = Err(error).with_context(|| format!("groups such as {group} are not moved in {tp}"));
+                        whole = Err(error).with_context(|| format!("cannot sync offsets in {tp} for group '{group}' or any other group"));
                     }
                     groups.extend((!committed.is_empty()).then_some((group, committed)));
                 }
@@ -64,7 +64,7 @@ impl Mirror {
     /// The groups of the source that are to be moved, and whether all brokers have said which they have.
     pub(super) fn wanted_groups(&self) -> anyhow::Result<(BTreeMap<String, GroupKind>, anyhow::Result<()>)> {
         let (listed, mut failed) = self.from.wait(self.from.client.admin().list_groups())?;
-        let whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("the groups of the source"));
+        let whole = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("cannot list groups in the source"));
         let mut wanted: BTreeMap<String, GroupKind> = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
         let is_mirror =
             |group: &str| group == self.name || group.strip_prefix(GROUP).is_some_and(|id| id.is_empty() || id.starts_with('-'));
@@ -79,7 +79,7 @@ impl Mirror {
     fn tell_unfitting(&self, found: &BTreeMap<String, GroupKind>) {
         for (text, pattern) in &self.groups {
             if !found.keys().any(|group| pattern.is_match(group)) && self.unfitting.borrow_mut().insert(text.clone()) {
-                self.talk.warn(format!("no group of the source matches '{text}', or none that may be described"));
+                self.talk.warn(format!("no group in the source matches '{text}', or you are not authorized to describe it"));
             }
         }
     }
@@ -88,7 +88,10 @@ impl Mirror {
     async fn move_group(&self, group: &str, committed: Positions, settled: &Settled, ends: &Ends) -> anyhow::Result<bool> {
         let admin = self.to.client.admin();
         let tps: Vec<TopicPartition> = committed.keys().cloned().collect();
-        let there = admin.group_offsets(group, Some(&tps)).await.with_context(|| format!("group {group} in the target"))?;
+        let there = admin
+            .group_offsets(group, Some(&tps))
+            .await
+            .with_context(|| format!("cannot fetch offsets of group '{group}' in the target"))?;
         let (mut offsets, mut before_others) = (Vec::new(), Vec::new());
         for (tp, committed) in committed {
             let (Some((at, trail)), Some((start, end))) = (settled.get(&tp), ends.of(&tp)) else { continue };
@@ -98,7 +101,7 @@ impl Mirror {
             let is_there = |offset| there.is_some_and(|there| there.offset == offset && there.metadata == committed.metadata);
             // What the group has read and we have not mirrored yet is for the next time. What others wrote to the target since, it has not read.
             match trail.translate(committed.offset.min(*at), trail.end_min().clamp(start, end)) {
-                Some(offset) if is_behind(offset) => self.talk.explain(format!("group {group}: {tp} is further in the target")),
+                Some(offset) if is_behind(offset) => self.talk.explain(format!("group '{group}' is already ahead in {tp} in the target")),
                 Some(offset) if is_there(offset) => {}
                 Some(offset) => {
                     if trail.source_end().is_none() && start < end {
@@ -112,7 +115,7 @@ impl Mirror {
                     if trail.reaches_back_to(there.offset) || !self.left_behind.borrow_mut().insert(group.to_owned()) {
                         self.talk.explain(message);
                     } else {
-                        self.talk.warn(format!("{message}; it stays at {} there, and may get records again", there.offset));
+                        self.talk.warn(format!("{message}; the group stays at offset {} there and may receive duplicates", there.offset));
                     }
                 }
                 None => self.miss(Missing::Group(group.to_owned()), self.too_old(group, &tp, committed.offset)),
@@ -124,23 +127,22 @@ impl Mirror {
         let outcomes = admin.commit_group_offsets(group, &offsets, None).await?;
         let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
         if is_refused(ErrorCode::GroupIdNotFound) {
-            let message =
-                format!("group {group} is not moved: the target has a group of that name which takes no commits (a share group?)");
+            let message = format!("cannot sync group '{group}': it rejects offset commits in the target (it may be a share group)");
             self.miss(Missing::Group(group.to_owned()), Failure::failed("group_type", message));
             return Ok(false);
         }
         if is_refused(ErrorCode::UnknownMemberId) {
             // It runs in the target already, and knows better.
             if self.active.borrow_mut().insert(group.to_owned()) {
-                self.talk.warn(format!("group {group} has members in the target and is left alone"));
+                self.talk.warn(format!("skipping group '{group}': it has active members in the target"));
             }
             return Ok(false);
         }
-        outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("in the target")?;
+        outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("cannot commit offsets in the target")?;
         if !before_others.is_empty() {
             let tps = list_of(before_others);
             self.talk
-                .warn(format!("group {group} gets all records that the target has in {tps}: none of them is known to be the source's"));
+                .warn(format!("group '{group}' will consume all existing records of {tps} in the target: none is known to be mirrored"));
         }
         Ok(true)
     }
@@ -165,9 +167,9 @@ impl Mirror {
     }
 
     fn too_old(&self, group: &str, tp: &TopicPartition, at: Offset) -> Failure {
-        let message = format!("group {group} is not moved in {tp}: offset {at} was mirrored too long ago to be found in the target");
+        let message = format!("cannot sync group '{group}' in {tp}: offset {at} was mirrored too long ago to translate to the target");
         Failure::failed("position_unknown", message).hint(format!(
-            "let it catch up in the source, or klog group reset{} {} in the target",
+            "let the group catch up in the source, or set its offsets in the target with: klog group reset{} {}",
             self.to.flag(),
             word(group)
         ))

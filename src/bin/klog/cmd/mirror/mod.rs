@@ -42,7 +42,7 @@ const GROUP: &str = "klog-mirror";
 /// How often who follows begins anew for one record that the target's settings refuse: its leader may hear of new ones a moment later.
 const REFUSALS_MAX: u32 = 3;
 /// What to do where the target lacks what it had got.
-const FROM_ITS_START: &str = "the same command mirrors it from its start";
+const FROM_ITS_START: &str = "run the same command again to mirror it from the beginning";
 
 /// Which topics of the source are wanted, as it is now.
 type Later<'a> = &'a dyn Fn(&Cluster) -> Vec<TopicInfo>;
@@ -55,11 +55,12 @@ type Settings = BTreeMap<String, String>;
 /// Copies what there is, or follows.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let place = |flag| session::config_of_side(matches, talk, flag, PROPERTIES);
-    let from = Session::open_parallel(place("from")?).context("the source")?;
-    let to = Session::open_parallel(place("to")?).context("the target")?;
+    let from = Session::open_parallel(place("from")?).context("source cluster")?;
+    let to = Session::open_parallel(place("to")?).context("target cluster")?;
     refuse_without_acks(&to)?;
     [&from, &to].into_iter().for_each(Session::prefer_current);
-    let (source, target) = (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("the target")?);
+    let (source, target) =
+        (from.wait(from.client.metadata(Topics::All))?, to.wait(to.client.metadata(Topics::All)).context("target cluster")?);
     refuse_same(&source, &target)?;
     let topics = chosen(matches, &source, &from.flag())?;
     // Topics that are named may be deleted and come again; otherwise new ones may come, too.
@@ -104,7 +105,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn refuse_same(source: &Cluster, target: &Cluster) -> Result<(), Failure> {
     let is_on_both = |topic: &TopicInfo| target.topics.get(&topic.name).is_some_and(|there| there.id == topic.id);
     if source.id.is_some() && source.id == target.id && (source.topics.is_empty() || source.topics.values().any(is_on_both)) {
-        return Err(Failure::usage("both are the same cluster").hint("klog topic copy copies within one"));
+        return Err(Failure::usage("source and target are the same cluster").hint("use 'klog topic copy' to copy within a cluster"));
     }
     Ok(())
 }
@@ -113,16 +114,16 @@ fn refuse_same(source: &Cluster, target: &Cluster) -> Result<(), Failure> {
 fn chosen(matches: &ArgMatches, source: &Cluster, flag: &str) -> anyhow::Result<Vec<TopicInfo>> {
     let named = texts(matches, "topic");
     let found = |fits: &dyn Fn(&TopicInfo) -> bool| source.topics.values().filter(|topic| fits(topic)).cloned().collect::<Vec<_>>();
-    let missing = |what: String| Failure::failed("unknown_topic", what).hint(format!("klog topic list{flag} shows what there is"));
+    let missing = |what: String| Failure::failed("unknown_topic", what).hint(format!("to list topics, run: klog topic list{flag}"));
     if named.is_empty() || matches.get_flag("regex") {
         let patterns = patterns(&named)?;
         let topics = found(&|topic| {
             !topic.internal && (patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
         });
-        return if topics.is_empty() { Err(missing("the source has no such topics".to_owned()).into()) } else { Ok(topics) };
+        return if topics.is_empty() { Err(missing("no matching topics in the source".to_owned()).into()) } else { Ok(topics) };
     }
     if let Some(name) = named.iter().find(|name| !source.topics.contains_key(**name)) {
-        return Err(missing(format!("the source has no topic '{name}', or none that may be described")).into());
+        return Err(missing(format!("topic '{name}' does not exist in the source, or you are not authorized to describe it")).into());
     }
     Ok(found(&|topic| named.contains(&topic.name.as_str())))
 }
@@ -146,7 +147,7 @@ fn is_refusal(error: &anyhow::Error) -> bool {
 }
 
 fn deleted(topic: &TopicName) -> Failure {
-    Failure::failed("unknown_topic", format!("topic '{topic}' was deleted in the source meanwhile"))
+    Failure::failed("unknown_topic", format!("topic '{topic}' was deleted in the source while mirroring"))
 }
 
 struct Mirror {
@@ -263,7 +264,7 @@ impl Mirror {
                 gone.insert(tp.topic);
             } else if follow && error.is_retriable() {
                 // Who follows waits for a partition that loses its leader later, too.
-                self.talk.warn(format!("{error}: it is mirrored when its leader answers"));
+                self.talk.warn(format!("{error}; mirroring of this partition starts when its leader is available"));
                 let earlier = noted.get(&tp).filter(|(_, trail)| *trail != Trail::default());
                 positions.push((tp, earlier.map_or(Position::Earliest, |(at, trail)| Position::resumed(*at, trail.epoch)), None));
             } else {
@@ -302,14 +303,14 @@ impl Mirror {
             if let Some((at, _)) = noted.get(tp).filter(|(_, trail)| *trail != Trail::default()) {
                 place::tell_skipped(self.talk, tp, *at..start, None);
                 if end < *at && !self.follows {
-                    let later = "what has taken their offsets comes with --follow, or once the log is longer than it was";
-                    self.talk.warn(format!("{tp} is mirrored up to offset {at}, and has lost records since: {later}"));
+                    let later = "new records at those offsets are mirrored with --follow, or once the log grows past that offset";
+                    self.talk.warn(format!("{tp} was truncated in the source after being mirrored up to offset {at}; {later}"));
                 }
             }
         }
         if !added.is_empty() {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
-            self.talk.note(format!("the target has records already, and gets all of the source's after them: {names}"));
+            self.talk.note(format!("appending all source records to target topics that are not empty: {names}"));
         }
     }
 
@@ -324,15 +325,15 @@ impl Mirror {
         let of_others: Settled = noted.extract_if(.., |tp, (_, trail)| to.is_remade(&tp.topic, trail.target)).collect();
         if let Some(tp) = of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end)) {
             self.talk.warn(format!(
-                "{} is not the topic that the last run of '{}' went to: it was made again, or this is another cluster with the same id, \
-                 which needs a --name of its own",
+                "target topic '{}' is not the one that mirror '{}' last wrote to: it was recreated, or this is another cluster \
+                 with the same id, which needs its own --name",
                 tp.topic, self.name
             ));
         }
         // Not all brokers have ids: a target that ends before what earlier runs brought there is another topic, too.
         noted.retain(|tp, (_, trail)| target.of(tp).is_none_or(|(_, end)| trail.end_min() <= end));
         match target.failed.drain(..).find(|(tp, _)| noted.get(tp).is_some_and(|(_, trail)| trail.target.is_none())) {
-            Some((tp, error)) => Err(error).with_context(|| format!("where {tp} ends in the target")),
+            Some((tp, error)) => Err(error).with_context(|| format!("cannot get the end offset of {tp} in the target")),
             None => Ok(noted),
         }
     }
@@ -372,7 +373,7 @@ impl Mirror {
         let target = self.to.wait(self.to.client.metadata(Topics::All))?;
         if target.id != self.target_id {
             // Positions would be noted for the one before, and the next run would copy everything again.
-            return Err(Failure::failed("other_cluster", "another cluster has taken the target's place").hint(FROM_ITS_START).into());
+            return Err(Failure::failed("other_cluster", "the target was replaced by a different cluster").hint(FROM_ITS_START).into());
         }
         refuse_same(source, &target)?;
         Ok(target)
@@ -397,7 +398,7 @@ impl Mirror {
         let record = Some(failed.unstored()?).filter(|_| self.to.client.config().producer.is_idempotent());
         let count = Some(refusals.entry(record).or_default()).filter(|count| is_refusal(error) && **count < REFUSALS_MAX)?;
         match *count {
-            0 => self.talk.note(format!("{error:#}; it is tried again with the settings that the source has now")),
+            0 => self.talk.note(format!("{error:#}; retrying with the source's current topic configs")),
             _ => self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX * *count).await }),
         }
         *count += 1;
@@ -410,7 +411,7 @@ impl Mirror {
         self.commit(&salvaged)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let topics = self.make_all(later(&source), &*self.target(&source)?)?;
-        anyhow::ensure!(!topics.is_empty(), "no topic is left to be mirrored");
+        anyhow::ensure!(!topics.is_empty(), "no topics left to mirror");
         let mut begin = self.begin(&topics, &BTreeSet::new())?;
         // A commit has room for the last steps of a trail alone, and groups that lag need the earlier ones.
         for (tp, whole) in salvaged {
@@ -447,7 +448,7 @@ impl Mirror {
                 // Records go on for as long as they can, and the next checkpoint makes up for this one.
                 Err(error) if pumped == Pumped::Time && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
                     if !std::mem::replace(&mut is_behind, true) {
-                        self.talk.warn(format!("{error:#}; it is tried again"));
+                        self.talk.warn(format!("{error:#}; retrying"));
                     }
                 }
                 checked => is_behind = checked.map(|()| false)?,
@@ -459,8 +460,8 @@ impl Mirror {
         progress.clear();
         // Who follows ends no other way.
         let cut = (pumped == Pumped::Stopped && !follow).then(|| {
-            let failure = Failure::interrupted("a signal came before the end of the source: not everything was mirrored");
-            failure.hint("the same command goes on from there")
+            let failure = Failure::interrupted("interrupted before the end of the source: the mirror is incomplete");
+            failure.hint("run the same command again to resume")
         });
         self.done(relay.stored(), relay.bytes, moved.len(), began.elapsed().as_secs_f64(), cut.as_ref())?;
         if cut.is_none() && self.refused.borrow().is_empty() { Ok(()) } else { Err(Silent(FAILED).into()) }
@@ -478,7 +479,7 @@ impl Mirror {
             self.follows && !stop.asked() && noted.as_ref().is_err_and(|error| error.downcast_ref().is_some_and(ClientError::is_retriable))
         };
         if is_worth_a_try(&noted) {
-            self.talk.warn(format!("{failure}; the source is waited for, to note that"));
+            self.talk.warn(format!("{failure}; waiting for the source cluster to checkpoint the loss"));
         }
         while is_worth_a_try(&noted) {
             self.from.wait(async { tokio::time::sleep(place::ASIDE_MAX).await });
@@ -488,7 +489,9 @@ impl Mirror {
             Ok(_) => failure.hint(FROM_ITS_START).into(),
             Err(error) => {
                 let reset = format!("klog group reset{} {} -t TOPIC:PARTITION --to earliest", self.from.flag(), word(&self.name));
-                failure.hint(format!("that could not be noted ({error:#}); the next run leaves them out without {reset}")).into()
+                failure
+                    .hint(format!("cannot checkpoint the loss ({error:#}); the next run skips the lost records unless you run: {reset}"))
+                    .into()
             }
         }
     }
@@ -502,7 +505,7 @@ impl Mirror {
         later: Option<Later<'_>>,
     ) -> anyhow::Result<()> {
         const DELETED: &str = "deleted in the source";
-        const LOST: &str = "deleted or made again in the target, and to be mirrored anew";
+        const LOST: &str = "deleted or recreated in the target, mirroring again from the beginning";
         let lost = |topic: &TopicName| target_lost(topic).hint(FROM_ITS_START);
         relay.forget_left();
         relay.look_at_targets(place::ASIDE_MAX);
@@ -578,7 +581,7 @@ impl Mirror {
     /// The same while records wait.
     fn commit_on_the_way(&self, settled: &Settled) -> anyhow::Result<BTreeSet<TopicName>> {
         let late = |_| {
-            let failure = format!("the source has not noted where the mirror is within {} s", NOTED_WITHIN.as_secs());
+            let failure = format!("cannot commit the mirror's offsets in the source within {} s", NOTED_WITHIN.as_secs());
             ClientError::broker(&self.name, ErrorCode::RequestTimedOut, Some(failure))
         };
         self.from.wait(async { tokio::time::timeout(NOTED_WITHIN, self.commit_together(settled)).await }).map_err(late)?
@@ -599,7 +602,7 @@ impl Mirror {
                 Err(error) if is_gone(&error) => {
                     gone.insert(tp.topic);
                 }
-                outcome => outcome.with_context(|| format!("noting where the mirror is: {tp}"))?,
+                outcome => outcome.with_context(|| format!("cannot commit the mirror's offset for {tp}"))?,
             }
         }
         Ok(gone)

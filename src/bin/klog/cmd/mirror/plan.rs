@@ -28,7 +28,7 @@ impl Mirror {
             anyhow::Ok(noted)
         };
         // What would end a run is told, and the rest is shown all the same.
-        let noted = if there.is_empty() { Ok(BTreeMap::new()) } else { noted().context("how far earlier runs came") };
+        let noted = if there.is_empty() { Ok(BTreeMap::new()) } else { noted().context("cannot read the progress of earlier runs") };
         let noted = noted.map_err(|error| report.fail(json!({ "topic": null }), error)).unwrap_or_default();
         let left = |tp: &TopicPartition| {
             ends.of(tp).map(|(start, end)| (end - noted.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get())
@@ -73,7 +73,7 @@ impl Mirror {
             }
         }
         if !names.is_empty() {
-            self.talk.note(format!("groups that would be moved in the target, where they are not further there: {}", names.join(", ")));
+            self.talk.note(format!("groups whose offsets would be synced, unless already ahead in the target: {}", names.join(", ")));
         }
         whole
     }

@@ -81,9 +81,12 @@ impl Mirror {
     pub(super) async fn can_make(&self, new: &NewTopic) -> anyhow::Result<()> {
         match self.create(new, true).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                let failure = Failure::failed("topic_hidden", "it is there, and was not listed");
+                let failure = Failure::failed("topic_hidden", "the topic exists but was not listed");
                 Err(failure
-                    .hint(format!("it was made just now, or this user may not describe it (klog acl list{})", self.to.flag()))
+                    .hint(format!(
+                        "it was just created, or you are not authorized to describe it; check with: klog acl list{}",
+                        self.to.flag()
+                    ))
                     .into())
             }
             checked => Ok(checked?),
@@ -169,10 +172,10 @@ impl Mirror {
             }
             // No value is right for both: whoever knows which records count has to choose.
             let is_lossy = name == POLICY && expires(&targets) && !source.contains("delete");
-            let but = if is_lossy { ", but so it deletes by age or size what the source keeps" } else { "" };
+            let but = if is_lossy { " (the current policy deletes records by age or size that the source retains)" } else { "" };
             self.talk.warn(format!(
-                "topic '{topic}' stays at {name}={target} in the target, for it might lose records with the source's {source}{but}: \
-                 klog topic config set{} {topic} {} changes it",
+                "keeping {name}={target} for topic '{topic}' in the target: the source's value {source} might delete \
+                 records{but}; to apply it, run: klog topic config set{} {topic} {}",
                 self.to.flag(),
                 word(&format!("{name}={source}"))
             ));
@@ -188,12 +191,12 @@ impl Mirror {
             let name = &entry.name;
             if entry.source == ConfigSource::Topic {
                 self.talk.warn(format!(
-                    "topic '{topic}' has {name}={target} in the target, and keeps less there than with the source's {source}"
+                    "topic '{topic}' has {name}={target} in the target and retains less than with the source's value {source}"
                 ));
             } else if self.lower_defaults.borrow_mut().insert(name.clone()) {
                 self.talk.warn(format!(
-                    "topics such as '{topic}' have {name}={target} by the target's default, and keep less there than with the source's \
-                     {source}: klog topic config set{} {topic} {} changes it for one",
+                    "topics such as '{topic}' inherit the target's default {name}={target} and retain less than with the source's \
+                     value {source}; to change one topic, run: klog topic config set{} {topic} {}",
                     self.to.flag(),
                     word(&format!("{name}={source}"))
                 ));
@@ -250,7 +253,7 @@ impl Mirror {
             let named = words.split_once(UNKNOWN_SETTING).and_then(|(_, rest)| rest.split_whitespace().next());
             let Some(name) = named.filter(|name| known.contains_key(*name)) else { return Err(error) };
             if self.unknown_settings.borrow_mut().insert(name.to_owned()) {
-                self.talk.warn(format!("the target has no setting {name}: topics are mirrored without it"));
+                self.talk.warn(format!("the target does not support config {name}; mirroring topics without it"));
             }
         }
     }
@@ -270,7 +273,10 @@ impl Mirror {
                 Err(error) => {
                     // It is tried again: somebody may give us the right to it.
                     looked_at.push_back((topic.clone(), before));
-                    self.refuse(Missing::Topic(topic.clone()), anyhow::Error::from(error).context(format!("settings of topic '{topic}'")))?;
+                    self.refuse(
+                        Missing::Topic(topic.clone()),
+                        anyhow::Error::from(error).context(format!("cannot sync configs of topic '{topic}'")),
+                    )?;
                 }
             }
         }

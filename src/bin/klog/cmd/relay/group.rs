@@ -31,6 +31,7 @@ pub fn refuse_group_of_others(
         _ if has_had_members || is_of_readers => "the consumer group",
         _ => return Ok(()),
     };
-    let failure = Failure::failed("group_in_use", format!("{flag} {group} would move the positions of {whose} of that name"));
-    Err(failure.hint("the copy keeps its own in a group, and needs a name that no reader has"))
+    let failure =
+        Failure::failed("group_in_use", format!("{flag} {group} would overwrite the committed offsets of {whose} with that name"));
+    Err(failure.hint("progress is stored in a consumer group; choose a name that is not in use"))
 }

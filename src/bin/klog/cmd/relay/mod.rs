@@ -280,8 +280,7 @@ impl<'a> Relay<'a> {
                         return Err(ClientError::Remade { tp: tp.clone() }.into());
                     }
                     for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
-                        self.talk
-                            .note(format!("{topic} was deleted and made again in the source: what was not read of it by then is gone"));
+                        self.talk.note(format!("topic '{topic}' was deleted and recreated in the source; its unread records are lost"));
                         self.remade.insert(topic);
                     }
                     return Ok(Pumped::Time);
@@ -343,7 +342,7 @@ impl<'a> Relay<'a> {
         self.bytes += bytes;
         self.burst_bytes += bytes;
         if let Some(text) = oldest.and_then(|oldest| self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)) {
-            self.talk.warn(format!("the target {text}"));
+            self.talk.warn(format!("target topic {text}"));
         }
         if let ControlFlow::Break(Err(failure)) = flow {
             lock(&self.ledger).failures.entry(route.to.clone()).or_insert(failure);
@@ -547,23 +546,23 @@ pub fn refuse_without_acks(to: &Session) -> Result<(), Failure> {
     if to.client.config().producer.acks != Acks::None {
         return Ok(());
     }
-    Err(Failure::usage("without acks the target does not say where records are, nor whether it has them").hint("leave -X acks=0 out"))
+    Err(Failure::usage("cannot copy with acks=0: the target would not confirm writes or report their offsets").hint("remove -X acks=0"))
 }
 
 /// What a run fails with that has lost its target.
 pub fn target_lost(topic: &TopicName) -> Failure {
-    Failure::failed(TARGET_LOST, format!("the target '{topic}' was deleted meanwhile: one that is made again lacks what came before"))
+    Failure::failed(TARGET_LOST, format!("target topic '{topic}' was deleted during the run, along with the records copied so far"))
 }
 
 /// What a run fails with whose target ends before what it had stored.
 pub fn target_cut(tp: &TopicPartition, end_min: Offset) -> Failure {
-    Failure::failed(TARGET_CUT, format!("{tp} went up to offset {end_min} in the target, and has lost records since"))
+    Failure::failed(TARGET_CUT, format!("{tp} has lost records in the target: its end offset was {end_min}"))
 }
 
 /// What a run in transactions fails with that would have to read again what is copied.
 pub fn source_cut(tp: &TopicPartition, copied_to: Offset) -> Failure {
-    let message = format!("{tp} is copied up to offset {copied_to}, and no longer has all of those records");
-    let hint = "if the source has lost records, copy into a new topic: others take their offsets";
+    let message = format!("{tp} was copied up to offset {copied_to}, but the source no longer has all of those records");
+    let hint = "if the source was truncated, copy into a new topic: new records reuse the lost offsets";
     Failure::failed("source_cut", message).hint(hint)
 }
 
@@ -629,8 +628,8 @@ impl Ledger {
 }
 
 fn failure(deliveries: &Deliveries, offset: u64, error: &ClientError) -> Failure {
-    let fate = if deliveries.may_be_stored() { "may not be stored" } else { "was not stored" };
-    crate::exit::of_client(error, format!("{}: the record of offset {offset} {fate}: {error}", deliveries.tp()))
+    let fate = if deliveries.may_be_stored() { "may not have been written" } else { "was not written" };
+    crate::exit::of_client(error, format!("{}: the record at source offset {offset} {fate}: {error}", deliveries.tp()))
 }
 
 fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {

@@ -39,7 +39,7 @@ impl<'a> Stall<'a> {
             tokio::time::sleep(TOLD_AFTER).await;
             if !is_told.swap(true, Ordering::Relaxed) {
                 let why = setback.cut_off().or_else(|| setback.now()).map(|failure| format!(": {failure}")).unwrap_or_default();
-                talk.warn(format!("the target is slow to take some records, and all others wait for them{why}"));
+                talk.warn(format!("stalled waiting for the target to acknowledge records{why}"));
             }
         };
         let telling = self.to.enter(|| tokio::spawn(tell));
@@ -51,7 +51,7 @@ impl<'a> Stall<'a> {
         let waited = self.to.wait(async {
             tokio::select! {
                 waited = wait => Ok(waited),
-                () = given_up => Err(Failure::interrupted("a signal came, and the target is slow to take the last records")),
+                () = given_up => Err(Failure::interrupted("interrupted while waiting for the target to acknowledge the last records")),
             }
         });
         telling.abort();

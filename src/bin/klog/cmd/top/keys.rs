@@ -91,12 +91,12 @@ impl Deed {
     fn done(self, id: BrokerId) -> String {
         match self {
             Deed::Kill => format!("node {id} was killed"),
-            Deed::Pause => format!("node {id} stands still"),
-            Deed::Resume => format!("node {id} goes on"),
+            Deed::Pause => format!("node {id} was paused"),
+            Deed::Resume => format!("node {id} was resumed"),
             Deed::Stop => format!("node {id} was stopped"),
             Deed::Start => format!("node {id} was started"),
-            Deed::Isolate => format!("node {id} is cut off from the others"),
-            Deed::Heal => "nothing is wrong between the nodes".to_owned(),
+            Deed::Isolate => format!("node {id} was isolated from the other nodes"),
+            Deed::Heal => "all network faults were removed".to_owned(),
         }
     }
 }

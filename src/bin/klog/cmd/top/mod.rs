@@ -40,7 +40,7 @@ const PATIENCE: &[(&str, &str)] =
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let interval = duration(matches, "interval")?.unwrap_or(INTERVAL);
     if interval < INTERVAL_MIN {
-        return Err(Failure::usage(format!("--interval: at least {INTERVAL_MIN:?}")).into());
+        return Err(Failure::usage(format!("--interval must be at least {INTERVAL_MIN:?}")).into());
     }
     let wanted = wanted(matches)?;
     let session = Session::open_parallel(session::config_with(matches, talk, session::Own { defaults: PATIENCE, needs: &[] })?)?;
@@ -161,14 +161,14 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                             let home = home.clone();
                             tasks.spawn(async move { Some(keys::act(home, deed, id).await) });
                         }
-                        (Some(_), None) => hand.message = "no node is chosen: ↑, ↓ or its number does".to_owned(),
-                        (None, _) => hand.message = "only nodes of a local cluster can be acted on".to_owned(),
+                        (Some(_), None) => hand.message = "no node selected: press ↑, ↓ or a node number".to_owned(),
+                        (None, _) => hand.message = "node actions require a local cluster".to_owned(),
                     },
                     None => (),
                 }
             }
             look = looks.recv() => {
-                let Some(look) = look else { return Err(Failure::failed("failed", "the brokers are not watched any more").into()) };
+                let Some(look) = look else { return Err(Failure::failed("failed", "cluster polling stopped unexpectedly").into()) };
                 picture = Picture::of(before.as_ref(), &look);
                 before = Some(look);
             }

@@ -208,10 +208,10 @@ impl Picture {
             None => count_of(now.brokers.len() as u64, "broker"),
         };
         let Partitions { all_count, short_count, offline_count, .. } = self.partitions;
-        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} have no leader") };
+        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
         let (records, bytes) = (shown_rate(self.records_per_second), shown_bytes(self.bytes_per_second));
         let all = count_of(all_count as u64, "partition");
-        format!("{whose}  {all}, {short_count} lack a replica{offline}  {records} records/s  {bytes}")
+        format!("{whose}  {all}, {short_count} under-replicated{offline}  {records} records/s  {bytes}")
     }
 
     /// As a script reads it.
@@ -452,7 +452,7 @@ pub mod tests {
         assert_eq!(groups, [["h", "Stable", "1", "70", "-"], ["g", "Stable", "1", "30", "20"]]);
         assert_eq!(picture.nodes[0].cells(), ["1", "known", "-", "1", "1/1", "-", "-", "h:1"]);
         assert_eq!(picture.nodes[1].cells(), ["2", "known", "controller", "0", "0/0", "-", "-", "h:2"]);
-        assert_eq!(picture.title, "2 brokers  2 partitions, 0 lack a replica  255 records/s  1.0 KiB/s");
+        assert_eq!(picture.title, "2 brokers  2 partitions, 0 under-replicated  255 records/s  1.0 KiB/s");
         assert_eq!(picture.json()["topics"][0]["records_per_second"], 250.0);
         assert_eq!(picture.json()["groups"][1]["read_per_second"], 20.0);
     }

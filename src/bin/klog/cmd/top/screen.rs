@@ -178,7 +178,7 @@ mod tests {
         let hand = Hand { acts: true, message: "node 2 was killed".to_owned(), ..Hand::default() };
         let shown = lines(&Picture::of(Some(&before), &now), &hand, 100, 16);
         let expected = [
-            "2 brokers  1 partition, 0 lack a replica  10 records/s  2.0 KiB/s",
+            "2 brokers  1 partition, 0 under-replicated  10 records/s  2.0 KiB/s",
             "",
             "NODE  STATE  ROLE        LEADER OF  IN SYNC  MEMORY  DISK  ADDRESS",
             "1     known  -           1          1/1      -       -     h:1",

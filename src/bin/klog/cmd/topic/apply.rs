@@ -70,8 +70,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let dry = talk.dry;
     // As it is left by a program that was to write it, and found nothing.
     if prune && declared.is_empty() {
-        let failure = Failure::usage("no topic is declared, so --prune would delete all that there are");
-        return Err(failure.hint("klog topic delete -r '.*' does that").into());
+        let failure = Failure::usage("no topics are declared, so --prune would delete every topic");
+        return Err(failure.hint("to delete every topic, run: klog topic delete -r '.*'").into());
     }
     let session = Session::open_current(matches, talk)?;
     let cluster = match declared.values().any(|topic| topic.replicas.is_some()) {
@@ -81,7 +81,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let configs = session.wait(configs(&session.client, &cluster, &declared))?;
     let steps = plan(&declared, &cluster, &configs, prune);
     if steps.is_empty() {
-        talk.note(format!("everything is as {} says", if path == "-" { "stdin" } else { path }));
+        talk.note(format!("no changes: topics already match {}", if path == "-" { "stdin" } else { path }));
     }
     let mut report = Report::new(talk, "steps", &["topic", "what", "from", "to", "result"]);
     confirm(&session, &steps, matches, talk)?;
@@ -93,7 +93,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if let [step @ Step::Delete { topic }] = &group[..]
             && has_failed
         {
-            report.fail(step.object(), Failure::failed("not_deleted", format!("topic '{topic}' stays, for not all else could be done")));
+            report.fail(
+                step.object(),
+                Failure::failed("not_deleted", format!("topic '{topic}' was not deleted because an earlier step failed")),
+            );
             continue;
         }
         let outcome = perform(&session, &group, dry, &mut report);
@@ -199,10 +202,9 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let topic = topic.name.clone();
     Some(match from < to {
         true => Step::Grow { topic, from, to },
-        false => Step::Impossible {
-            topic,
-            why: format!("it has {}, and no topic can shrink to {to}", count_of(u64::from(from.unsigned_abs()), "partition")),
-        },
+        false => {
+            Step::Impossible { topic, why: format!("cannot shrink from {} to {to}", count_of(u64::from(from.unsigned_abs()), "partition")) }
+        }
     })
 }
 
@@ -271,15 +273,15 @@ fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) 
         steps.iter().filter_map(|step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None }).collect();
     let unset_count = taken - deleted.len();
     let questions = [
-        (!deleted.is_empty()).then(|| format!("Delete {} with all records?", deleted.join(", "))),
-        (!shortened.is_empty()).then(|| format!("Keep fewer records of {}, also of those that are there?", list_of(shortened))),
-        (!thinned.is_empty()).then(|| format!("Keep fewer replicas of {}?", list_of(thinned))),
-        (0 < unset_count).then(|| format!("Take {unset_count} settings back?")),
+        (!deleted.is_empty()).then(|| format!("Delete {} and all records?", deleted.join(", "))),
+        (!shortened.is_empty()).then(|| format!("Reduce retention of {}, which may delete existing records?", list_of(shortened))),
+        (!thinned.is_empty()).then(|| format!("Reduce the replication factor of {}?", list_of(thinned))),
+        (0 < unset_count).then(|| format!("Remove {}?", count_of(unset_count as u64, "config override"))),
     ];
     let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
     if talk.dry {
         // Who has tried it may go on with -y, and would never see it.
-        talk.note(format!("it would be asked: {question}"));
+        talk.note(format!("a real run would prompt: {question}"));
         return Ok(());
     }
     Ok(session.confirm_about(talk, &question, yes, &steps.iter().map(Step::topic).collect())?)
@@ -312,7 +314,7 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
             let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
             let moves: Vec<Move> = replicas::moves_to(&cluster, now, *to)?.into_iter().filter(|each| each.from != each.to).collect();
             if replicas::start(session, &moves, report)?.len() < moves.len() {
-                return Err(Failure::failed("not_moved", format!("topic '{topic}': not all of its partitions move")).into());
+                return Err(Failure::failed("not_moved", format!("topic '{topic}': some partition reassignments did not start")).into());
             }
             return Ok("moving");
         }

@@ -40,7 +40,8 @@ fn show(entries: &[ConfigEntry], talk: Talk, topic: &str, keys: &[&str]) -> anyh
 }
 
 fn no_setting(topic: &str, key: &str) -> Failure {
-    Failure::failed("unknown_setting", format!("topics have no setting '{key}'")).hint(format!("klog topic config get {topic} lists them"))
+    Failure::failed("unknown_setting", format!("unknown topic config '{key}'"))
+        .hint(format!("list configs with 'klog topic config get {topic}'"))
 }
 
 /// Gives settings a value.
@@ -88,13 +89,13 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
         entries = session.topic_settings(topic)?;
     }
     if !changes.iter().all(|change| is_known(change, &entries)) {
-        talk.note("it was changed; the broker that was asked writes it in its own way, or has not heard of it yet");
+        talk.note("the config was changed, but the broker reports another value: it normalized the value or has not applied it yet");
     }
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
         let (was, now) =
             (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
         if now.is_some_and(|now| keeps_less(policy_of(&entries), &name, now, &was)) {
-            talk.note(format!("{topic} may soon delete records that it kept with {name}={was}"));
+            talk.note(format!("topic '{topic}' may soon delete records that it retained with {name}={was}"));
         }
     }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
@@ -110,7 +111,7 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
         };
         let (to, mut object) = (changed(entry, &change.op), config_json(entry));
         if may_keep_less(policy_of(entries), entry, &change.op) {
-            talk.note(format!("{topic} might delete records that it keeps with {}={}", entry.name, value_of(entry)));
+            talk.note(format!("topic '{topic}' might delete records that it retains with {}={}", entry.name, value_of(entry)));
         }
         object["to"] = json!(to);
         let to = to.unwrap_or_else(|| "(the brokers')".to_owned());

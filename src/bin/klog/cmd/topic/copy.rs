@@ -28,10 +28,10 @@ use crate::session::{self, Session};
 use crate::signals::Stop;
 
 /// What to do where a topic is there.
-const APPEND: &str = "--append adds the records to those that it has";
+const APPEND: &str = "use --append to add the records to the existing topic";
 /// What to do where a topic is there and no run that filled it is known.
-const FORGOTTEN: &str = "brokers know of no earlier run with this id into it, or forgot it (offsets.retention.minutes): --append adds all \
-                         records to those that it has";
+const FORGOTTEN: &str = "no earlier run copied into it with this transactional id, or its offsets expired (offsets.retention.minutes); \
+                         use --append to add all records to the existing topic";
 
 type Noted = BTreeMap<TopicPartition, CommittedOffset>;
 
@@ -40,7 +40,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let name = |flag| TopicName::new(text(matches, flag).unwrap_or_default()).map_err(ClientError::from);
     let (from, to) = (name("from")?, name("to")?);
     if from == to {
-        return Err(Failure::usage("a topic cannot be copied onto itself").into());
+        return Err(Failure::usage("cannot copy a topic to itself").into());
     }
     let partitions: Option<i32> = number(matches, "partitions")?;
     let replicas: Option<i16> = number(matches, "replicas")?;
@@ -69,8 +69,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let goes_on = positions_in(&noted, &session, &to).keys().any(|tp| tp.topic == from);
     if let (Some(id), Some(other), false) = (earlier, other_target(&noted, &from, &to), goes_on) {
         let message =
-            format!("topic '{to}' exists already, and what it has of {from} is not known: the id '{id}' copies {from} to {other}");
-        let hint = format!("each target needs an id of its own; with a new one {APPEND}");
+            format!("cannot resume copying into existing topic '{to}': transactional id '{id}' tracks the copy of {from} to {other}");
+        let hint = format!("each target needs its own transactional id; with a new id, {APPEND}");
         return Err(Failure::failed("topic_exists", message).hint(hint).into());
     }
     // A signal must not come between making the target and noting whose it is: no later run would go on.
@@ -79,25 +79,25 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let early_relay = early_stop.as_ref().map(|_| Relay::new(&session, &session, txn, talk)).transpose()?;
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
-            let failure = Failure::failed("topic_exists", format!("topic '{to}' exists already"));
+            let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
             return Err(failure.hint(if txn.is_some() { FORGOTTEN } else { APPEND }).into());
         }
         Some(there) => {
             let is_described = partitions.is_some() || replicas.is_some() || !texts(matches, "config").is_empty();
             // A run that goes on made the topic, and has the flags of the first one.
             if is_described && !goes_on {
-                let failure = Failure::usage(format!("topic '{to}' exists already: -p, -r and -c are for one that is made"));
-                return Err(failure.hint("leave them out to add records to it as it is").into());
+                let failure = Failure::usage(format!("topic '{to}' already exists: -p, -r and -c apply only to a new topic"));
+                return Err(failure.hint("omit them to append to the existing topic").into());
             }
             if txn.is_some() && !goes_on {
-                talk.note(format!("all of {from} is copied: no earlier run with this id is known"));
+                talk.note(format!("copying all of {from}: found no earlier run with this transactional id"));
             }
             there.partitions.len()
         }
         None => {
             if let Some(other) = other_target(&noted_by(&session, txn.filter(|_| early_stop.is_some())).unwrap_or_default(), &from, &to) {
                 talk.warn(format!(
-                    "this id has copied {from} to {other} so far, and will not go on there: each target needs one of its own"
+                    "this transactional id tracked the copy of {from} to {other}, which can no longer be resumed; use one id per target"
                 ));
             }
             let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
@@ -137,9 +137,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Each run notes all partitions that the source has.
     let earlier_count = before.keys().filter(|tp| tp.topic == from).count();
     if 0 < earlier_count && keeps_partitions != (earlier_count == target_partitions) {
-        talk.warn(format!(
-            "{from} has grown since the last run: records may now go to other partitions of {to} than earlier ones of their keys"
-        ));
+        talk.warn(format!("{from} has gained partitions since the last run: a key may now map to a different partition of {to}"));
     }
     let isolation: Isolation = session.client.config().consumer.isolation;
     let ends = Ends::read_as(&session, &tps, isolation)?.whole()?;
@@ -183,7 +181,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 left.into_iter().for_each(|left| talk.warn(left));
                 return Err(error);
             };
-            let hint = format!("the new one is copied after klog topic delete {to}; {APPEND}");
+            let hint = format!("to copy the recreated topic, first run 'klog topic delete {to}', or {APPEND}");
             return Err(crate::exit::explain(&error).hint(hint).into());
         }
     };
@@ -193,8 +191,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return Err(target_lost(&to).into());
     }
     let cut = (pumped != Pumped::Done).then(|| {
-        let failure = Failure::interrupted(format!("a signal came before the end of {from}: not everything was copied"));
-        if txn.is_some() { failure.hint("the same command goes on from there") } else { failure }
+        let failure = Failure::interrupted(format!("interrupted before the end of {from}: the copy is incomplete"));
+        if txn.is_some() { failure.hint("run the same command again to resume") } else { failure }
     });
     done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
 }
@@ -212,16 +210,18 @@ fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&Topi
     let lower = lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| !name.starts_with("retention."));
     for name in lower.chain(is_smaller.then_some(BYTES)).filter(|name| !given.contains(name)) {
         let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
-        talk.warn(format!("the target '{to}' has {name}={value} in {partitions}, and may delete records that {from} keeps"));
+        talk.warn(format!("target topic '{to}' has {name}={value} with {partitions} and may delete records that {from} retains"));
     }
 }
 
 /// What a run leaves in its target that has failed after so many records were acknowledged.
 fn what_is_left(to: &TopicName, txn: Option<&str>, stored_count: u64) -> String {
     match (txn, stored_count) {
-        (Some(_), _) => format!("{to} keeps what was committed: the same command ends a transaction that is left open, and goes on"),
-        (None, 0) => format!("{to} stays, and may have records of this run: --append would add them again"),
-        (None, _) => format!("{to} stays, with at least {} of this run: --append would add them again", count_of(stored_count, "record")),
+        (Some(_), _) => format!("{to} keeps the committed records; run the same command again to end any open transaction and resume"),
+        (None, 0) => format!("{to} was kept and may contain records from this run; --append would duplicate them"),
+        (None, _) => {
+            format!("{to} was kept with at least {} from this run, which --append would duplicate", count_of(stored_count, "record"))
+        }
     }
 }
 
@@ -259,7 +259,7 @@ fn trails_of(session: &Session, id: &str, before: &Noted, to: &TopicName) -> any
     for (target, (source, (_, trail))) in targets.iter().zip(&trails) {
         if ends.of(target).is_some_and(|(_, end)| end < trail.end_min()) {
             let reset = format!("klog group reset {} -t {}:{} --to OFFSET", word(id), source.topic, source.partition);
-            let hint = format!("{reset} says from where it goes on; after klog topic delete {to} all is copied anew");
+            let hint = format!("to start over, run 'klog topic delete {to}'; to choose where to resume, run: {reset}");
             return Err(target_cut(target, trail.end_min()).hint(hint).into());
         }
     }

@@ -19,7 +19,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let assignment = assignment(matches)?;
     let (partitions, replicas) = (number(matches, "partitions")?, number(matches, "replicas")?);
     if !assignment.is_empty() && (partitions.is_some() || replicas.is_some()) {
-        return Err(Failure::usage("--assign already says how many partitions and replicas there are: leave out -p and -r").into());
+        return Err(Failure::usage("--assign already sets the partition count and replication factor; omit -p and -r").into());
     }
     let mut configs = BTreeMap::new();
     for text in texts(matches, "config") {
@@ -39,7 +39,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let made = outcomes.iter().filter(|(_, outcome)| outcome.is_ok() && !dry).filter_map(|(name, _)| TopicName::new(name).ok());
     session.wait(together(made.map(async |name| {
         if let Err(error) = session.client.topic_made(&name, 1).await {
-            talk.warn(format!("{name} was created, but is not ready yet: {error}"));
+            talk.warn(format!("topic '{name}' was created but is not ready yet: {error}"));
         }
     })));
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry) {

@@ -18,16 +18,16 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let is_internal = names.iter().any(TopicName::is_internal);
     if talk.dry {
         if is_internal {
-            talk.note("what groups or transactions have committed would go with it");
+            talk.note("deleting an internal topic would also delete committed offsets or transaction state");
         }
         for name in &names {
             report.add(vec![name.to_string(), "would be deleted".into()], json!({ "name": name.as_str(), "deleted": false }));
         }
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
-        let worse = if is_internal { " What groups or transactions have committed goes with it." } else { "" };
+        let worse = if is_internal { " This also deletes committed offsets or transaction state." } else { "" };
         let topics = names.iter().map(TopicName::as_str).collect();
-        session.confirm_about(talk, &format!("Delete {list} with all records?{worse}"), matches.get_flag("yes"), &topics)?;
+        session.confirm_about(talk, &format!("Delete {list} and all records?{worse}"), matches.get_flag("yes"), &topics)?;
         for (name, outcome) in session.wait(session.client.admin().delete_topics(&names))? {
             match outcome {
                 Ok(()) => report.add(vec![name.to_string(), "deleted".into()], json!({ "name": name.as_str(), "deleted": true })),
@@ -41,7 +41,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 report.add(vec![missing.name.clone(), "not there".into()], json!({ "name": missing.name, "deleted": false }))
             }
             // Who wants it gone does not want to make it.
-            true => report.fail(json!({ "name": missing.name }), missing.failure.hint("klog topic list shows what there is")),
+            true => report.fail(json!({ "name": missing.name }), missing.failure.hint("list topics with 'klog topic list'")),
             false => report.fail(json!({ "name": missing.name }), missing.failure),
         }
     }

@@ -88,7 +88,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         report.fail(json!({ "name": missing.name }), missing.failure);
     }
     for (name, error) in untold {
-        let failure = exit::of_client(&error, format!("{error}: its settings are not known"));
+        let failure = exit::of_client(&error, format!("cannot describe configs: {error}"));
         match health {
             Some("under-min-isr") => report.fail(json!({ "name": name }), failure),
             Some(_) => (),

@@ -16,7 +16,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let to = text(matches, "to").unwrap_or_default();
     let assignment = assignment(matches)?;
     let dry = talk.dry;
-    let refused = || Failure::usage(format!("'{to}' is not a number of partitions"));
+    let refused = || Failure::usage(format!("invalid partition count '{to}': expected a positive number, N or +N"));
     let digits = to.strip_prefix('+').unwrap_or(to);
     let number: i32 = digits.parse().ok().filter(|number| 0 < *number).ok_or_else(refused)?;
 
@@ -26,7 +26,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     session.wait(session.client.admin().create_partitions(&topic, count, &assignment, dry))?;
     // As after `create`: the next command shall find them.
     if !dry && let Err(error) = session.wait(session.client.topic_made(&topic, usize::try_from(count)?)) {
-        talk.warn(format!("{topic} has grown, but is not ready yet: {error}"));
+        talk.warn(format!("partitions were added to topic '{topic}' but are not ready yet: {error}"));
     }
     let mut report = Report::new(talk, "topics", &["topic", "before", "after", "result"]);
     let result = if dry { "could grow" } else { "grown" };

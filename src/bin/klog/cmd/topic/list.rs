@@ -61,7 +61,7 @@ fn counts(session: &Session, topics: &[TopicInfo], talk: Talk) -> BTreeMap<Topic
         tokio::join!(admin.list_offsets(&starts, Isolation::ReadUncommitted), admin.list_offsets(&ends, Isolation::ReadUncommitted))
     });
     let (Ok(starts), Ok(ends)) = answers else {
-        talk.explain("the numbers of records are not known");
+        talk.explain("cannot get record counts");
         return BTreeMap::new();
     };
     let mut counts: BTreeMap<TopicName, Option<u64>> = BTreeMap::new();
@@ -86,12 +86,12 @@ fn sizes(session: &Session, topics: &[TopicInfo], talk: Talk) -> BTreeMap<TopicN
     let (dirs, failed) = match described {
         Ok(described) => described,
         Err(error) => {
-            talk.explain(format!("sizes are not known: {error}"));
+            talk.explain(format!("cannot get topic sizes: {error}"));
             return BTreeMap::new();
         }
     };
     for (broker, error) in &failed {
-        talk.explain(format!("sizes on broker {broker} are not known: {error}"));
+        talk.explain(format!("cannot get topic sizes from broker {broker}: {error}"));
     }
     let answered: BTreeSet<BrokerId> = dirs.iter().map(|dir| dir.broker).filter(|broker| !failed.contains_key(broker)).collect();
     // Some services name no replicas.

@@ -45,7 +45,7 @@ impl Missing {
             return Err(error);
         }
         let missing = |(broker, error): (BrokerId, ClientError)| {
-            let message = format!("the {things} that broker {broker} coordinates are not known: {error}");
+            let message = format!("cannot list the {things} coordinated by broker {broker}: {error}");
             Missing { name: format!("those of broker {broker}"), failure: crate::exit::of_client(&error, message) }
         };
         Ok(unheard.into_iter().map(missing).collect())
@@ -137,7 +137,7 @@ fn unused(cluster: &Cluster, patterns: &[(String, Regex)], internal: bool) -> im
     let unused = patterns.iter().filter(move |(_, pattern)| !names().any(|name| pattern.is_match(name)));
     unused.map(|(text, _)| Missing {
         name: text.clone(),
-        failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'")).hint("klog topic list shows what there is"),
+        failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'")).hint("list topics with 'klog topic list'"),
     })
 }
 

@@ -21,12 +21,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut edges = Vec::new();
     for given in texts(matches, "offset") {
         match parse_edge(given, now_ms())? {
-            Edge::Stored => return Err(Failure::usage("a topic has no stored position").into()),
+            Edge::Stored => return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into()),
             edge => edges.push((given, edge)),
         }
     }
     let epoch: Option<i32> = number(matches, "epoch")?;
-    let epoch = epoch.map(|epoch| LeaderEpoch::new(epoch).ok_or_else(|| Failure::usage("an epoch is 0 or more"))).transpose()?;
+    let epoch =
+        epoch.map(|epoch| LeaderEpoch::new(epoch).ok_or_else(|| Failure::usage("invalid --epoch: expected 0 or greater"))).transpose()?;
     let isolation = match text(matches, "isolation") {
         Some("committed") => Isolation::ReadCommitted,
         Some(_) | None => Isolation::ReadUncommitted,

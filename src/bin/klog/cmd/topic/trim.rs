@@ -20,14 +20,14 @@ use crate::text::time::now_ms;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let edge = parse_edge(text(matches, "offset").unwrap_or_default(), now_ms())?.unless_ahead(now_ms())?;
     if edge == Edge::Stored {
-        return Err(Failure::usage("a topic has no stored position").into());
+        return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into());
     }
     let session = Session::open(matches, talk)?;
     let topic = text(matches, "topic").unwrap_or_default();
     let tps = place::partitions_of(&session, topic, flags::partitions(matches, "partitions")?.as_ref())?;
     if tps.iter().any(|tp| tp.topic.is_internal()) {
-        let failure = Failure::failed("INVALID_TOPIC_EXCEPTION", format!("brokers do not trim '{topic}': it is their own"));
-        return Err(failure.hint("they compact it; klog group delete takes a group's positions away").into());
+        let failure = Failure::failed("INVALID_TOPIC_EXCEPTION", format!("cannot trim internal topic '{topic}'"));
+        return Err(failure.hint("brokers compact it; remove a group's committed offsets with 'klog group delete'").into());
     }
     let policy = cleanup_policy(&session, topic);
     refuse_compacted(&policy, topic)?;
@@ -39,8 +39,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         targets.retain(|(tp, _)| {
             let is_beyond = |(start, end): &(Offset, Offset)| start < end && end.get().unsigned_abs() < offset;
             let Some((_, end)) = ends.of(tp).filter(is_beyond) else { return true };
-            let failure = Failure::failed("OFFSET_OUT_OF_RANGE", format!("{tp} ends at {end}, before offset {offset}"));
-            let hint = "-o end deletes all records; -p chooses partitions";
+            let failure = Failure::failed("OFFSET_OUT_OF_RANGE", format!("offset {offset} is past the end of {tp} (end offset {end})"));
+            let hint = "use -o end to delete all records, or select partitions with -p";
             report.fail(which(tp), failure.hint(hint));
             false
         });
@@ -54,13 +54,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             if *to < end {
                 // There may be none at all before it.
                 if !policy.contains("compact") {
-                    talk.warn(format!("{tp} has no record with a timestamp before offset {to}, so none is known to be older"));
+                    talk.warn(format!("not trimming {tp}: no record before offset {to} has a timestamp"));
                 }
                 *to = start;
                 return true;
             }
-            let failure = Failure::failed("no_timestamps", format!("the records of {tp} have no timestamps, so none is known to be older"));
-            report.fail(which(tp), failure.hint("-o takes an offset, too"));
+            let failure = Failure::failed("no_timestamps", format!("cannot trim {tp} by time: its records have no timestamps"));
+            report.fail(which(tp), failure.hint("pass an offset to -o instead"));
             false
         });
     }
@@ -80,7 +80,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         return report.finish();
     }
     let of = (count_of(total.unsigned_abs(), "record"), count_of(targets.len() as u64, "partition"));
-    session.confirm_about(talk, &format!("Delete {} of {}?", of.0, of.1), matches.get_flag("yes") || total == 0, &[topic].into())?;
+    session.confirm_about(talk, &format!("Delete {} from {}?", of.0, of.1), matches.get_flag("yes") || total == 0, &[topic].into())?;
     let asked: Vec<(TopicPartition, Option<Offset>)> = targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
     for (tp, outcome) in session.wait(session.client.admin().delete_records(&asked))? {
         match outcome {
@@ -101,9 +101,8 @@ fn refuse_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
     if policy != "compact" {
         return Ok(());
     }
-    let failure =
-        Failure::failed("POLICY_VIOLATION", format!("topic '{topic}' keeps the last record of each key (cleanup.policy=compact)"));
-    Err(failure.hint(format!("klog topic config set {topic} cleanup.policy=compact,delete allows it, and lets retention delete too")))
+    let failure = Failure::failed("POLICY_VIOLATION", format!("cannot trim compacted topic '{topic}' (cleanup.policy=compact)"));
+    Err(failure.hint(format!("run 'klog topic config set {topic} cleanup.policy=compact,delete' first; this also enables retention")))
 }
 
 fn which(tp: &TopicPartition) -> Value {

@@ -20,13 +20,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     match (ids.is_empty(), place) {
         (false, (None, None, None)) => of_ids(&ids, matches, talk),
         (true, (Some(topic), Some(partition), Some(offset))) => {
-            let refused = || Failure::usage(format!("-p {partition} -o {offset}: both begin at 0"));
+            let refused = || Failure::usage(format!("invalid -p {partition} -o {offset}: both must be 0 or greater"));
             let topic = TopicName::new(topic).map_err(ClientError::from)?;
             let tp = TopicPartition { topic, partition: PartitionIndex::new(partition).ok_or_else(refused)? };
             hanging(&tp, Offset::new(offset).ok_or_else(refused)?, matches, talk)
         }
-        (_, _) => Err(Failure::usage("name transactional ids, or a hanging transaction with -t, -p and -o")
-            .hint("klog txn list and klog txn hanging show them")
+        (_, _) => Err(Failure::usage("specify either transactional ids, or a hanging transaction with -t, -p and -o")
+            .hint("find them with 'klog txn list' or 'klog txn hanging'")
             .into()),
     }
 }
@@ -50,7 +50,7 @@ fn of_ids(ids: &[String], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()
         }
     } else if !open.is_empty() {
         let (names, is_sure) = (open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", "), matches.get_flag("yes"));
-        session.confirm(talk, &format!("Abort what {names} wrote, and fence the producers?"), is_sure)?;
+        session.confirm(talk, &format!("Abort the open transactions of {names} and fence their producers?"), is_sure)?;
         for info @ TransactionInfo { id, .. } in &open {
             match abort(&session, info, is_sure) {
                 Ok(found) => add(&mut report, &found),
@@ -79,7 +79,9 @@ fn abort(session: &Session, was: &TransactionInfo, any: bool) -> anyhow::Result<
     // An answer takes its time, so do the ids before this one, and who commits meanwhile is fenced without a word about that.
     let now = session.wait(admin.describe_transaction(&was.id))?;
     if !any && (!now.is_open() || (now.producer, now.started) != (was.producer, was.started)) {
-        return Err(ended_meanwhile(&format!("the transaction of '{}'", was.id)).hint("with -y whichever is open is aborted").into());
+        return Err(ended_meanwhile(&format!("the transaction of '{}'", was.id))
+            .hint("use -y to abort whichever transaction is open")
+            .into());
     }
     if now.is_open() {
         session.wait(admin.fence_producer(&was.id))?;
@@ -88,7 +90,7 @@ fn abort(session: &Session, was: &TransactionInfo, any: bool) -> anyhow::Result<
 }
 
 fn ended_meanwhile(which: &str) -> Failure {
-    Failure::failed("unknown_transaction", format!("{which} has ended meanwhile, and may be committed: nothing was aborted"))
+    Failure::failed("unknown_transaction", format!("{which} has already ended and may have committed; nothing was aborted"))
 }
 
 fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -101,17 +103,17 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
     }
     let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset)) else {
         let failure = Failure::failed("unknown_transaction", format!("{tp}: no open transaction begins at offset {offset}"));
-        return Err(failure.hint(format!("klog txn producers {} shows where they begin", tp.topic)).into());
+        return Err(failure.hint(format!("list the start offsets of open transactions with 'klog txn producers {}'", tp.topic)).into());
     };
     let open: (TopicPartition, ActiveProducer) = (tp.clone(), producer);
     if let Some(id) = Known::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer) {
-        let failure = Failure::failed("not_hanging", format!("{tp}: the transaction does not hang, its coordinator knows it as '{id}'"));
-        return Err(failure.hint(format!("klog txn abort {} ends it in all partitions", word(id))).into());
+        let failure = Failure::failed("not_hanging", format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"));
+        return Err(failure.hint(format!("to abort it in all partitions, run: klog txn abort {}", word(id))).into());
     }
     // A healthy one would be committed in its other partitions, and not in this one.
     if some_are_hidden(&session)? {
-        let failure = Failure::failed("not_known_to_hang", format!("{tp}: whether the transaction hangs is not known: {HIDDEN}"));
-        return Err(failure.hint("somebody who may has to allow it: klog acl add describe --user NAME --txn-id '*'").into());
+        let failure = Failure::failed("not_known_to_hang", format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN}"));
+        return Err(failure.hint("ask an administrator to run: klog acl add describe --user NAME --txn-id '*'").into());
     }
     let mut report = Report::new(talk, "transactions", &["topic", "partition", "producer", "open from", "result"]);
     let row =
@@ -128,7 +130,7 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
     }
     session.confirm(
         talk,
-        &format!("Abort what producer {} wrote to {tp} from offset {offset} on?", producer.id),
+        &format!("Abort the transaction of producer {} that begins at offset {offset} of {tp}?", producer.id),
         matches.get_flag("yes"),
     )?;
     // The marker would end the producer's next transaction just as well.

@@ -19,7 +19,7 @@ use crate::text::time::{now_ms, show_time};
 const TRANSACTION_MAX: Duration = Duration::from_secs(900);
 
 /// What is said where [`some_are_hidden`].
-pub const HIDDEN: &str = "not every transactional id may be described";
+pub const HIDDEN: &str = "not authorized to describe all transactional ids";
 
 /// A producer with a transaction that is open in a partition.
 pub type Open = (TopicPartition, ActiveProducer);
@@ -60,12 +60,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     open.retain(|(tp, producer)| known.owner(tp, producer).is_none());
     let hanging = still_open(&session, open)?;
     if !hanging.is_empty() && some_are_hidden(&session)? {
-        talk.warn(format!("{HIDDEN}: these may be healthy transactions of others"));
+        talk.warn(format!("{HIDDEN}: these may be healthy transactions of other users"));
     }
     hanging.iter().for_each(|(tp, producer)| report.add(row(tp, producer), object(tp, producer)));
     finish(report, missing)?;
     if hanging.is_empty() {
-        talk.note("no transaction hangs");
+        talk.note("no hanging transactions");
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use crate::session::Session;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let producer = |text: &str| {
         let id = text.parse().ok().and_then(ProducerId::new);
-        id.ok_or_else(|| Failure::usage(format!("--producer-id {text}: producer ids are numbers from 0 on")))
+        id.ok_or_else(|| Failure::usage(format!("invalid --producer-id '{text}': expected a non-negative integer")))
     };
     let filter = TransactionFilter {
         states: texts(matches, "state").into_iter().map(str::to_owned).collect(),
@@ -107,8 +107,8 @@ fn find(session: &Session, matches: &ArgMatches, filter: &TransactionFilter) -> 
         .filter(|(_, (_, pattern))| *filter == TransactionFilter::default() && !found.iter().any(|listing| pattern.is_match(&listing.id)));
     let missing = unused.map(|(name, _)| Missing {
         name: (*name).to_owned(),
-        failure: Failure::failed("unknown_transactional_id", format!("no transactional id is '{name}'"))
-            .hint("klog txn list shows what there is"),
+        failure: Failure::failed("unknown_transactional_id", format!("no transactional id matches '{name}'"))
+            .hint("list transactional ids with 'klog txn list'"),
     });
     let missing = unheard.into_iter().chain(missing).collect();
     Ok((found, missing))

@@ -26,7 +26,7 @@ const KNOWN_WITHIN: Duration = Duration::from_secs(5);
 /// How often it is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The hint about a move that is waited for no longer.
-const GOES_ON: &str = "it goes on: klog topic replicas shows it, --cancel takes it back";
+const GOES_ON: &str = "the reassignment continues; check it with 'klog topic replicas' or revert it with --cancel";
 
 /// One partition's replicas, as they are and as they shall be.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +54,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let wait = duration(matches, "timeout")?.unwrap_or(WAIT_MAX);
     let partitions = flags::partitions(matches, "partitions")?;
     if texts(matches, "topic").is_empty() && !matches!(wish, Wish::Show) {
-        return Err(Failure::usage("no topic was given").hint("klog topic replicas TOPIC -r N").into());
+        return Err(Failure::usage("no topic specified").hint("use 'klog topic replicas TOPIC -r N'").into());
     }
     let session = Session::open_current(matches, talk)?;
     let (topics, missing) = find(&session, matches, true)?;
@@ -82,7 +82,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
             let added = moves.iter().flat_map(|each| each.to.iter().filter(|id| !each.from.contains(id)));
             for id in added.filter(|id| !cluster.brokers.contains_key(id)).collect::<BTreeSet<_>>() {
-                talk.warn(format!("there is no live broker {id}: a move waits for one that is down, and is refused where there is none"));
+                talk.warn(format!(
+                    "broker {id} is not available: the reassignment waits if it is down, and is rejected if it does not exist"
+                ));
             }
             do_moves(&session, &moves, matches, talk, wait, &mut report)?;
         }
@@ -93,14 +95,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn wish(matches: &ArgMatches) -> anyhow::Result<Wish> {
     let count: Option<usize> = number(matches, "replicas")?;
     if count == Some(0) {
-        return Err(Failure::usage("-r 0: a partition has at least one replica").into());
+        return Err(Failure::usage("invalid replication factor '0': expected at least 1").into());
     }
     let exactly = assignment(matches)?;
     let on = text(matches, "on").map(brokers).transpose()?.unwrap_or_default();
     let cancel = matches.get_flag("cancel");
     let kinds = [cancel, !exactly.is_empty(), count.is_some() || !on.is_empty()];
     if 1 < kinds.iter().filter(|given| **given).count() {
-        return Err(Failure::usage("--cancel, --assign and -r or --on exclude each other").into());
+        return Err(Failure::usage("--cancel, --assign and -r/--on are mutually exclusive").into());
     }
     Ok(match kinds {
         [true, ..] => Wish::Cancel,
@@ -112,7 +114,7 @@ fn wish(matches: &ArgMatches) -> anyhow::Result<Wish> {
 
 fn brokers(list: &str) -> Result<Vec<BrokerId>, Failure> {
     let ids: Option<Vec<BrokerId>> = list.split(',').map(|id| id.trim().parse().ok().and_then(BrokerId::new)).collect();
-    ids.ok_or_else(|| Failure::usage(format!("--on {list}: not broker ids")).hint("1,2,3"))
+    ids.ok_or_else(|| Failure::usage(format!("invalid --on '{list}': expected broker ids")).hint("use a list such as 1,2,3"))
 }
 
 fn moves_of(cluster: &Cluster, topic: &TopicInfo, wish: &Wish, wanted: &impl Fn(&PartitionInfo) -> bool) -> Result<Vec<Move>, Failure> {
@@ -123,7 +125,7 @@ fn moves_of(cluster: &Cluster, topic: &TopicInfo, wish: &Wish, wanted: &impl Fn(
         Wish::Exactly(lists) => {
             if lists.len() != partitions.len() {
                 let text = format!("--assign has {} lists for {} partitions of topic '{}'", lists.len(), partitions.len(), topic.name);
-                return Err(Failure::usage(text).hint("one list a partition; -p chooses partitions"));
+                return Err(Failure::usage(text).hint("give one replica list per partition, or select partitions with -p"));
             }
             for (partition, to) in partitions.iter().zip(lists) {
                 moves.push(Move { tp: topic.tp(partition), from: partition.replicas.clone(), to: to.clone() });
@@ -133,7 +135,7 @@ fn moves_of(cluster: &Cluster, topic: &TopicInfo, wish: &Wish, wanted: &impl Fn(
             let allowed: BTreeSet<BrokerId> =
                 if on.is_empty() { cluster.brokers.keys().copied().collect() } else { on.iter().copied().collect() };
             if let Some(unknown) = allowed.iter().find(|id| !cluster.brokers.contains_key(id)) {
-                let text = format!("there is no live broker {unknown}; there are {}", list_of(cluster.brokers.keys()));
+                let text = format!("broker {unknown} is not available (live brokers: {})", list_of(cluster.brokers.keys()));
                 return Err(Failure::failed("unknown_broker", text));
             }
             moves = spread(cluster, topic, &partitions, *count, &allowed)?;
@@ -163,8 +165,13 @@ fn spread(
         let count = count.unwrap_or(partition.replicas.len());
         let present = Present { replicas: &partition.replicas, in_sync: &partition.in_sync, leader: partition.leader };
         let Some(to) = choose(&mut placement, present, count, allowed) else {
-            let text = format!("topic '{}' cannot have {count} replicas on {} brokers ({})", topic.name, allowed.len(), list_of(allowed));
-            return Err(Failure::failed("too_few_brokers", text).hint("klog cluster info shows the brokers"));
+            let text = format!(
+                "topic '{}': replication factor {count} exceeds the broker count of {} (ids: {})",
+                topic.name,
+                allowed.len(),
+                list_of(allowed)
+            );
+            return Err(Failure::failed("too_few_brokers", text).hint("list brokers with 'klog cluster info'"));
         };
         moves.push(Move { tp: topic.tp(partition), from: partition.replicas.clone(), to });
     }
@@ -184,14 +191,14 @@ fn cancel(session: &Session, tps: &[TopicPartition], matches: &ArgMatches, talk:
     let back = |moving: &Reassignment| Move { tp: moving.tp.clone(), from: moving.replicas.clone(), to: moving.origin() };
     let moves: Vec<Move> = moving.iter().map(back).collect();
     if moves.is_empty() {
-        talk.note("nothing is moving");
+        talk.note("no reassignments in progress");
         return Ok(());
     }
     if talk.dry {
         moves.iter().for_each(|each| add(report, each, "would be taken back"));
         return Ok(());
     }
-    confirm(session, &format!("Take {} moves back?", moves.len()), &moves, matches, talk)?;
+    confirm(session, &format!("Cancel {}?", count_of(moves.len() as u64, "reassignment")), &moves, matches, talk)?;
     let asked: Vec<_> = moves.iter().map(|each| (each.tp.clone(), None)).collect();
     for (each, (_, outcome)) in moves.iter().zip(session.wait(admin.reassign(&asked))?) {
         match outcome {
@@ -209,7 +216,7 @@ fn confirm(session: &Session, question: &str, moves: &[Move], matches: &ArgMatch
     let has_moved =
         |each: &&Move| before.partition(&each.tp).zip(now.partition(&each.tp)).is_some_and(|(was, is)| was.replicas != is.replicas);
     match moves.iter().find(has_moved).filter(|_| !yes) {
-        Some(each) => Err(Failure::outdated(&format!("{} has got other replicas", each.tp))),
+        Some(each) => Err(Failure::outdated(&format!("the replicas of {} changed", each.tp))),
         None => Ok(()),
     }
 }
@@ -229,7 +236,7 @@ fn do_moves(
     if moves.is_empty() {
         return Ok(());
     }
-    confirm(session, &format!("Move the replicas of {}?", count_of(moves.len() as u64, "partition")), moves, matches, talk)?;
+    confirm(session, &format!("Reassign {}?", count_of(moves.len() as u64, "partition")), moves, matches, talk)?;
     // Who ends the command may take it for the end of the moves.
     let stop = Stop::install(talk)?;
     let started = start(session, moves, report)?;
@@ -245,11 +252,11 @@ fn do_moves(
             Some(moving) => report.fail(object(each), not_done(session, moving, wait)),
             None if astray.contains(&each) => {
                 let text = format!(
-                    "{} is not on {}: somebody took the move back, began another, or deleted the topic",
+                    "{} was not reassigned to {}: the reassignment was cancelled or replaced, or the topic was deleted",
                     each.tp,
                     list_of(&each.to)
                 );
-                report.fail(object(each), Failure::failed("not_moved", text).hint("klog topic describe shows where it is"));
+                report.fail(object(each), Failure::failed("not_moved", text).hint("show its replicas with 'klog topic describe'"));
             }
             None => add(report, each, "moved"),
         }
@@ -287,12 +294,12 @@ pub fn start(session: &Session, moves: &[Move], report: &mut Report) -> anyhow::
 /// Waits until they are done. Gives those that were not in time; a signal is an error.
 fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop: &Stop) -> anyhow::Result<Vec<Reassignment>> {
     let tps: Vec<TopicPartition> = moves.iter().map(|each| each.tp.clone()).collect();
-    let mut progress = talk.progress("moved", Some(tps.len() as u64), Unit::Partitions);
+    let mut progress = talk.progress("reassigned", Some(tps.len() as u64), Unit::Partitions);
     let began = Instant::now();
     loop {
         let Some(left) = session.wait(stop.clone().unless_asked(session.client.admin().list_reassignments(Some(&tps)))) else {
             progress.clear();
-            return Err(Failure::interrupted("a signal came before the move had ended").hint(GOES_ON).into());
+            return Err(Failure::interrupted("interrupted before the reassignment completed").hint(GOES_ON).into());
         };
         let left = left?;
         progress.set((tps.len() - left.len().min(tps.len())) as u64);
@@ -306,15 +313,15 @@ fn wait_for(session: &Session, moves: &[Move], talk: Talk, wait: Duration, stop:
 
 fn not_done(session: &Session, moving: &Reassignment, wait: Duration) -> Failure {
     if session.client.cluster().partition(&moving.tp).is_some_and(PartitionInfo::is_leaderless) {
-        let text = format!("{} has no leader from which it could be copied", moving.tp);
-        return Failure::failed("not_done", text).hint(format!("a broker that has its records has to come back; {GOES_ON}"));
+        let text = format!("{} has no leader to replicate from", moving.tp);
+        return Failure::failed("not_done", text).hint(format!("restart a broker that has its records; {GOES_ON}"));
     }
     let awaited: Vec<&BrokerId> = moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
     let text = match awaited.is_empty() {
-        true => format!("{}: still moving after {} s", moving.tp, wait.as_secs()),
-        false => format!("{}: broker {} is not in sync after {} s", moving.tp, list_of(awaited), wait.as_secs()),
+        true => format!("{}: reassignment still in progress after {} s", moving.tp, wait.as_secs()),
+        false => format!("{}: broker {} has not joined the ISR after {} s", moving.tp, list_of(awaited), wait.as_secs()),
     };
-    Failure::failed("not_done", text).hint(format!("{GOES_ON}, --timeout waits longer"))
+    Failure::failed("not_done", text).hint(format!("{GOES_ON}; use --timeout to wait longer"))
 }
 
 fn object(each: &Move) -> Value {
