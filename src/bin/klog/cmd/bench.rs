@@ -45,6 +45,7 @@ struct Place {
 }
 
 /// What the producer's background task counts.
+#[derive(Clone)]
 struct Tally {
     latencies: Histogram<u64>,
     stored: u64,
@@ -171,18 +172,17 @@ impl Place {
                 }
             }
         }
-        self.close(producer)?;
+        let tally = self.close(producer, &tally)?;
         progress.clear();
-        let tally = lock(&tally);
         let seconds = began.elapsed().as_secs_f64();
         let records = tally.stored;
         Ok(Outcome {
             records,
             failed: tally.failed,
-            reason: tally.reason.clone(),
+            reason: tally.reason,
             bytes: records * load.size as u64,
             seconds,
-            latencies: Some(tally.latencies.clone()),
+            latencies: Some(tally.latencies),
         })
     }
 
@@ -197,8 +197,9 @@ impl Place {
         }
     }
 
-    /// Waits for what is under way.
-    fn close(&mut self, producer: Producer) -> Result<(), ClientError> {
+    /// Flushes and closes the producer, and returns the final counts. Records that are still pending [`AFTER_SIGNAL_MAX`] after a
+    /// signal count as neither stored nor failed.
+    fn close(&mut self, producer: Producer, tally: &Mutex<Tally>) -> Result<Tally, ClientError> {
         let stop = &mut self.stop;
         let given_up = async {
             stop.wait().await;
@@ -206,10 +207,15 @@ impl Place {
         };
         self.session.wait(async {
             tokio::select! {
-                closed = producer.close() => closed,
+                flushed = producer.flush() => flushed,
                 () = given_up => Ok(()),
             }
-        })
+        })?;
+        // Race: dropping the producer wakes its sender task, which fails every pending record with `ClientError::Closed` on another
+        // thread. Counts taken after the drop could include those failures, which would hide the interruption.
+        let counts = lock(tally).clone();
+        drop(producer);
+        Ok(counts)
     }
 
     /// Waits until the next record is due.
@@ -339,14 +345,11 @@ impl Place {
                 break;
             }
         }
-        self.close(producer)?;
+        let tally = self.close(producer, &tally)?;
         progress.clear();
-        let tally = lock(&tally);
         let lost = if self.stop.asked() { 0 } else { load.count - arrived.min(load.count) };
-        let reason = tally
-            .reason
-            .clone()
-            .or_else(|| (0 < lost).then(|| format!("{lost} records did not come within {} s", self.lost_after().as_secs())));
+        let reason =
+            tally.reason.or_else(|| (0 < lost).then(|| format!("{lost} records did not come within {} s", self.lost_after().as_secs())));
         let seconds = started.elapsed().as_secs_f64();
         Ok(Outcome { records: arrived, failed: lost, reason, bytes: arrived * load.size as u64, seconds, latencies: Some(latencies) })
     }

@@ -109,7 +109,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         reading.read(&options, &topics, &mut plan).await
     });
     let wants_all = options.exit || plan.has_end() || options.count.is_some();
-    let ended = ended.or_else(|error| if error.is::<Stopped>() { reading.stopped(wants_all) } else { Err(error) });
+    // Race: Ctrl-C also ends the reader of a pipeline, so a write may fail before the signal is checked. That is not a success.
+    let is_interrupted = |error: &anyhow::Error| error.is::<Stopped>() || (exit::is_broken_pipe(error) && reading.stop.asked());
+    let ended = ended.or_else(|error| if is_interrupted(&error) { reading.stopped(wants_all) } else { Err(error) });
     let ended = session.wait(reading.end(ended));
     match ended? {
         Ended::Failed => Err(Silent(FAILED).into()),
