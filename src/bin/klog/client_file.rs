@@ -116,11 +116,11 @@ impl ClientFile {
         // It may name brokers in words of its own, and others would be asked.
         if passed_over.len() == entries.len() {
             let failure = Failure::usage(format!("{path} has no client properties that klog uses"));
-            return Err(failure.hint("they are lines of KEY=VALUE; klog profile properties lists the keys").into());
+            return Err(failure.hint("expected KEY=VALUE lines; see 'klog profile properties' for the keys").into());
         }
         file.has_unused = !passed_over.is_empty();
         if file.has_unused {
-            talk.note(format!("{path}: not used: {}", passed_over.join(", ")));
+            talk.note(format!("{path}: ignored: {}", passed_over.join(", ")));
         }
         Ok(file)
     }
@@ -130,7 +130,10 @@ impl ClientFile {
         let mut left = profile.properties.clone();
         let provider = self.properties.iter().rfind(|(key, _)| key == PROVIDER).map(|(_, url)| url);
         if provider.zip(left.get(PROVIDER)).is_some_and(|(ours, its)| ours != its) {
-            talk.note(format!("{} has its tokens from elsewhere: the profile's sasl.oauthbearer.* and https.* are left out", self.path));
+            talk.note(format!(
+                "{} uses a different token endpoint: ignoring the profile's sasl.oauthbearer.* and https.* properties",
+                self.path
+            ));
             left.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
         }
         left
@@ -154,7 +157,7 @@ fn renamed(Entry { line, key, value }: Entry) -> Entry {
 /// What `probe` has taken of an entry; nothing where that is passed over. `codec` is the file's.
 fn value_of(Entry { key, value, .. }: &Entry, codec: &str, probe: &mut ClientConfig) -> anyhow::Result<Option<String>> {
     if key == BROKERS && value.contains('=') {
-        return Err(Failure::usage(format!("{key} has a property in it: does the line end in a backslash?")).into());
+        return Err(Failure::usage(format!("the value of {key} contains another property: does the line end in a backslash?")).into());
     }
     let level_of = key.strip_prefix("compression.").and_then(|rest| rest.strip_suffix(".level"));
     // librdkafka's word for the authorities of the system.

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use crate::{advice, rights};
 
 /// What to do where no broker is.
-const HOW_TO_START: &str = "klog serve starts a node here, klog cluster up a local cluster; -b HOST:PORT names other brokers";
+const HOW_TO_START: &str =
+    "start a broker with 'klog serve' or a local cluster with 'klog cluster up', or connect to other brokers with -b HOST:PORT";
 
 /// A failure with its reason and what to do about it.
 #[derive(Debug)]
@@ -37,7 +38,8 @@ pub const USAGE: u8 = 2;
 impl Failure {
     /// What a person has agreed to is not so any more.
     pub fn outdated(what: &str) -> Failure {
-        Failure::failed("outdated", format!("{what} while the question was open: nothing was done")).hint("the same command asks anew")
+        Failure::failed("outdated", format!("{what} after the confirmation prompt was shown: nothing was changed"))
+            .hint("run the command again")
     }
 
     /// Something failed.
@@ -85,7 +87,7 @@ pub struct Silent(pub u8);
 
 impl fmt::Display for Silent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ended with {}", self.0)
+        write!(f, "exit code {}", self.0)
     }
 }
 
@@ -140,21 +142,25 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
         }
         // Whoever was named with -b answered; this is where brokers say that they are.
         ClientError::Connect { .. } => failed("unreachable").hint(
-            "it is down, or brokers give an address that does not lead to them from here: advertised.listeners, klog serve --advertise",
+            "the broker is down, or its advertised address is unreachable from here: check advertised.listeners \
+             or 'klog serve --advertise'",
         ),
         ClientError::Login { address, reason, .. } => failed("login").hint(if address.contains("://") {
-            "sasl.oauthbearer.client.id, .client.secret and .scope say who asks for what; some providers want .header.urlencode=true"
+            "check sasl.oauthbearer.client.id, .client.secret and .scope; some providers also require .header.urlencode=true"
         } else if reason.contains("the token") {
-            "it has run out, is for others (sasl.oauthbearer.scope), or the broker wants sasl.oauthbearer.extensions: its log says which"
+            "the token has expired, has the wrong sasl.oauthbearer.scope, or needs sasl.oauthbearer.extensions; see the broker log"
         } else {
-            "-X sasl.mechanism=, -X sasl.username= and KLOG_SASL_PASSWORD say who you are"
+            "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and KLOG_SASL_PASSWORD"
         }),
         ClientError::NoToken { reason, .. } => failed("no_token").hint(match reason.contains("certificate") {
-            true => "-X https.ca.location=FILE names who vouches for the provider",
-            false => "sasl.oauthbearer.token.endpoint.url names the provider, or a file with a token; under https a proxy of the environment is used",
+            true => "set the CA certificate of the token endpoint with -X https.ca.location=FILE",
+            false => {
+                "check sasl.oauthbearer.token.endpoint.url (a token endpoint or token file); https requests use the \
+                 proxy set in the environment"
+            }
         }),
         ClientError::Disconnected { .. } => failed("disconnected"),
-        ClientError::Timeout { setting, .. } => failed("timeout").hint(format!("-X {setting}=MS allows more time")),
+        ClientError::Timeout { setting, .. } => failed("timeout").hint(format!("increase the timeout with -X {setting}=MS")),
         ClientError::Broker { code, message, .. } => {
             let failure = failed(code.name());
             // For a batch behind one that it has refused klog borrows a code.
@@ -165,40 +171,39 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
             }
         }
         ClientError::Unsupported { feature, .. } if feature == CONSUMER_PROTOCOL => {
-            failed("unsupported").hint("--protocol classic joins a group that every broker knows")
+            failed("unsupported").hint("use --protocol classic, which all brokers support")
         }
-        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => {
-            failed("unsupported").hint("klog topic create -p N --replicas N says both; so does klog mirror --replicas N")
-        }
+        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => failed("unsupported")
+            .hint("set the partition count and replication factor: 'klog topic create -p N --replicas N' or 'klog mirror --replicas N'"),
         ClientError::Unsupported { feature, .. } if feature == ApiKey::InitProducerId.name() => {
-            failed("unsupported").hint("-X enable.idempotence=false writes without it, and outside of transactions")
+            failed("unsupported").hint("produce with -X enable.idempotence=false and without transactions")
         }
         ClientError::Unsupported { .. } => failed("unsupported"),
         ClientError::Malformed { .. } => failed("malformed_answer"),
         ClientError::CorruptRecords { .. } => failed("corrupt_records"),
         ClientError::UnknownTopic { topic } => {
-            failed("unknown_topic").hint(format!("klog topic create {topic} makes it, klog topic list shows what there is"))
+            failed("unknown_topic").hint(format!("create it with 'klog topic create {topic}', or see 'klog topic list'"))
         }
-        ClientError::Remade { .. } => failed("topic_remade").hint("the same command reads the new one"),
+        ClientError::Remade { .. } => failed("topic_remade").hint("run the command again to read the new topic"),
         ClientError::UnknownPartition { .. } => failed("unknown_partition"),
-        ClientError::NoLeader { .. } => failed("no_leader").hint("klog topic describe shows the replicas"),
+        ClientError::NoLeader { .. } => failed("no_leader").hint("check the replicas with 'klog topic describe'"),
         ClientError::OffsetOutOfRange { .. } | ClientError::NoOffset { .. } | ClientError::Truncated { .. } => {
-            failed("offset_out_of_range").hint("klog topic offsets shows what there is")
+            failed("offset_out_of_range").hint("see 'klog topic offsets' for the available offsets")
         }
         ClientError::Config(error) => of_property(error, message),
         ClientError::Usage(_) | ClientError::TopicName(_) => Failure::usage(message),
-        ClientError::RecordTooLarge { .. } => failed("record_too_large").hint("-X max.request.size=BYTES allows more"),
-        ClientError::Fenced { .. } => {
-            failed("fenced").hint("klog txn describe shows who has the id; -X transaction.timeout.ms=MS allows more time")
-        }
+        ClientError::RecordTooLarge { .. } => failed("record_too_large").hint("raise the limit with -X max.request.size=BYTES"),
+        ClientError::Fenced { .. } => failed("fenced")
+            .hint("see 'klog txn describe' for the producer that holds the transactional id, or increase -X transaction.timeout.ms=MS"),
         ClientError::Undecided { transactional_id, .. } => {
-            failed("undecided").hint(format!("klog txn describe {} shows what became of it", advice::word(transactional_id)))
+            failed("undecided").hint(format!("to check the outcome, run: klog txn describe {}", advice::word(transactional_id)))
         }
         ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
-            failed("unreachable").hint("look what became of it when the brokers answer again")
+            failed("unreachable").hint("check whether the request took effect once the brokers are reachable")
         }
         ClientError::Unsure(reason) if let ClientError::Timeout { setting, .. } = **reason => failed("timeout").hint(format!(
-            "a change may wait for a controller (klog cluster quorum), or for replicas; -X {setting}=MS allows more time"
+            "the change may be waiting for a controller (see 'klog cluster quorum') or for replicas; increase the \
+             timeout with -X {setting}=MS"
         )),
         ClientError::Unsure(reason) => of_client(reason, message),
         ClientError::Closed(_) => failed("closed"),
@@ -207,33 +212,34 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
 
 fn of_property(error: &ConfigError, message: String) -> Failure {
     match error {
-        ConfigError::Unknown { .. } => Failure::usage(message).hint("klog profile properties lists them"),
+        ConfigError::Unknown { .. } => Failure::usage(message).hint("see 'klog profile properties' for the supported properties"),
         ConfigError::BadValue { .. } => Failure::usage(message),
     }
 }
 
 /// What to do where a broker is there, and the reason for which it was not reached has these words.
 fn hint_of_reason(reason: &str) -> Option<&'static str> {
-    const OWN: &str =
-        "it does not take our certificate: -X ssl.keystore.location=FILE names one, or ssl.certificate.location and ssl.key.location";
+    const OWN: &str = "the broker requires a trusted client certificate: set -X ssl.keystore.location=FILE, or \
+         ssl.certificate.location and ssl.key.location";
     const HINTS: &[(&str, &str)] = &[
         // Brokers that want to know who asks give no reason.
-        ("closed the connection", "does it want a login or TLS? -X security.protocol=SASL_PLAINTEXT, SSL or SASL_SSL"),
+        ("closed the connection", "the listener may require SASL or TLS: try -X security.protocol=SASL_PLAINTEXT, SSL or SASL_SSL"),
         (
             "tls handshake eof",
-            "it may speak no TLS, or none with ECDHE and GCM or ChaCha20: -X security.protocol=PLAINTEXT or SASL_PLAINTEXT",
+            "the listener may not use TLS, or offers no ECDHE cipher with GCM or ChaCha20: try -X \
+             security.protocol=PLAINTEXT or SASL_PLAINTEXT",
         ),
-        ("no address within", "the name servers do not answer: see /etc/resolv.conf, or give -b an IP address"),
-        ("answers in TLS", "-X security.protocol=SSL, or SASL_SSL where it wants a login"),
-        ("reset by peer", "it may speak another protocol: -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
-        ("UnknownIssuer", "-X ssl.ca.location=FILE names who vouches for its certificate; for one of version 1, who has signed it"),
-        ("CaUsedAsEndEntity", "its certificate vouches for itself: -X ssl.ca.location=FILE with a copy of it says that it is trusted"),
-        ("not valid for name", "-b has to name it as its certificate does"),
-        ("certificate expired", "its certificate has to be renewed, or a clock to be set"),
-        ("certificate not valid yet", "its certificate is of the future: a clock has to be set"),
+        ("no address within", "the DNS lookup timed out: check /etc/resolv.conf, or pass an IP address to -b"),
+        ("answers in TLS", "use -X security.protocol=SSL, or SASL_SSL if the listener requires SASL"),
+        ("reset by peer", "the listener may use another protocol: try -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
+        ("UnknownIssuer", "set the broker's CA certificate with -X ssl.ca.location=FILE; an X.509 v1 certificate needs its direct issuer"),
+        ("CaUsedAsEndEntity", "the broker's certificate is self-signed: to trust it, pass a copy with -X ssl.ca.location=FILE"),
+        ("not valid for name", "the host name in -b must match the broker's certificate"),
+        ("certificate expired", "renew the broker's certificate, or check the system clock"),
+        ("certificate not valid yet", "the broker's certificate is not valid yet: check the system clocks"),
         (
             "invalid peer certificate",
-            "openssl s_client -connect HOST:PORT shows its certificate; -X ssl.ca.location=FILE names who is trusted",
+            "inspect the certificate with 'openssl s_client -connect HOST:PORT'; set the trusted CAs with -X ssl.ca.location=FILE",
         ),
         ("fatal alert: BadCertificate", OWN),
         ("fatal alert: Certificate", OWN),
@@ -244,61 +250,64 @@ fn hint_of_reason(reason: &str) -> Option<&'static str> {
 
 /// What to do about a broker's refusal, where that is known.
 fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
-    const COORDINATOR: &str = "a coordinator needs its partition of __consumer_offsets or __transaction_state: with a leader, enough \
-                               replicas in sync (klog topic describe --health under-min-isr) and room on the disk; only a controller \
-                               gives it a new leader (klog cluster quorum)";
+    const COORDINATOR: &str = "the coordinator's partition of __consumer_offsets or __transaction_state needs a leader, enough \
+         in-sync replicas (see 'klog topic describe --health under-min-isr') and free disk space; electing a \
+         leader needs a controller (see 'klog cluster quorum')";
     // Only some codes have one, and Kafka adds codes: the others speak for themselves.
     const HINTS: &[(ErrorCode, &str)] = &[
-        (ErrorCode::MessageTooLarge, "the broker's message.max.bytes or the topic's max.message.bytes is the limit: klog topic config"),
         (
-            ErrorCode::InvalidTimestamp,
-            "the clocks of this machine and the broker may differ; klog topic config shows what the topic allows",
+            ErrorCode::MessageTooLarge,
+            "the limit is the broker's message.max.bytes or the topic's max.message.bytes; see 'klog topic config'",
         ),
-        (ErrorCode::RecordListTooLarge, "the topic's segment.bytes is the limit: klog topic config"),
+        (ErrorCode::InvalidTimestamp, "the client and broker clocks may differ; see 'klog topic config' for the topic's timestamp limits"),
+        (ErrorCode::RecordListTooLarge, "the limit is the topic's segment.bytes; see 'klog topic config'"),
         (
             ErrorCode::UnsupportedForMessageFormat,
-            "the topic keeps records as Kafka did before 0.11, or its service takes only plain ones: -X enable.idempotence=false, and no -z",
+            "the topic uses a message format older than Kafka 0.11, or the service accepts only plain batches: \
+             use -X enable.idempotence=false and omit -z",
         ),
-        (ErrorCode::RequestTimedOut, "a change that was asked for may be made all the same: look before asking again"),
+        (ErrorCode::RequestTimedOut, "the change may still be applied: check before retrying"),
         (ErrorCode::CoordinatorNotAvailable, COORDINATOR),
         (ErrorCode::CoordinatorLoadInProgress, COORDINATOR),
         (ErrorCode::NotCoordinator, COORDINATOR),
         (
             ErrorCode::ConcurrentTransactions,
-            "the id's transaction is being ended, which needs all its partitions: klog txn describe names them, klog topic describe shows them",
+            "the previous transaction is still completing and needs all its partitions: list them with 'klog txn \
+             describe' and check them with 'klog topic describe'",
         ),
-        (ErrorCode::TopicAlreadyExists, "klog topic create --if-not-exists makes that a success"),
-        (ErrorCode::UnknownTopicOrPartition, "klog topic list shows what there is"),
-        (ErrorCode::NonEmptyGroup, "its members have to stop first: where klog group describe shows them, klog group kick puts them out"),
-        (ErrorCode::UnknownMemberId, "the group has members: they have to stop first"),
+        (ErrorCode::TopicAlreadyExists, "use 'klog topic create --if-not-exists' to ignore existing topics"),
+        (ErrorCode::UnknownTopicOrPartition, "see 'klog topic list'"),
+        (
+            ErrorCode::NonEmptyGroup,
+            "stop the group's consumers first; if 'klog group describe' lists them, remove them with 'klog group kick'",
+        ),
+        (ErrorCode::UnknownMemberId, "the group has active members: stop them first"),
         (
             ErrorCode::InconsistentGroupProtocol,
-            "its members go by another protocol, as those of Kafka Streams and Connect do (klog group list shows it): -g names another group",
+            "the group's members use a different protocol, as Kafka Streams and Connect do (see 'klog group \
+             list'); choose another group with -g",
         ),
-        (ErrorCode::TransactionalIdNotFound, "klog txn list shows what there is"),
-        (ErrorCode::UnstableOffsetCommit, "a transaction that is open is about to move the group's positions: klog txn list shows it"),
-        (ErrorCode::UnreleasedInstanceId, "the member that has it must leave first: klog group kick puts it out"),
-        (ErrorCode::GroupIdNotFound, "klog group list shows what there is"),
-        (ErrorCode::GroupSubscribedToTopic, "its members have to stop first"),
+        (ErrorCode::TransactionalIdNotFound, "see 'klog txn list'"),
+        (ErrorCode::UnstableOffsetCommit, "an open transaction has pending offset commits for the group; see 'klog txn list'"),
+        (ErrorCode::UnreleasedInstanceId, "stop the member that uses this instance id, or remove it with 'klog group kick'"),
+        (ErrorCode::GroupIdNotFound, "see 'klog group list'"),
+        (ErrorCode::GroupSubscribedToTopic, "stop the group's consumers first"),
         (
             ErrorCode::InvalidSessionTimeout,
-            "the broker's group.min.session.timeout.ms and group.max.session.timeout.ms are the limits of -X session.timeout.ms=MS",
+            "set -X session.timeout.ms=MS between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms",
         ),
-        (
-            ErrorCode::InvalidTransactionTimeout,
-            "the broker's transaction.max.timeout.ms is the limit: -X transaction.timeout.ms=MS asks for less",
-        ),
+        (ErrorCode::InvalidTransactionTimeout, "set -X transaction.timeout.ms=MS to at most the broker's transaction.max.timeout.ms"),
         (
             ErrorCode::SecurityDisabled,
-            "the brokers have no authorizer: klog serve --set authorizer.class.name=StandardAuthorizer --set super.users=User:NAME, where NAME \
-             is ANONYMOUS if nobody logs in",
+            "enable the authorizer with 'klog serve --set authorizer.class.name=StandardAuthorizer --set \
+             super.users=User:NAME'; without authentication, NAME is ANONYMOUS",
         ),
         (
             ErrorCode::NotController,
-            "the brokers know of no controller: a majority of those that vote has to run (klog cluster quorum); what was asked for may \
-             still be done then",
+            "there is no active controller: a majority of the voters must be running (see 'klog cluster quorum'); \
+             the request may still be applied once a controller is elected",
         ),
-        (ErrorCode::NotEnoughReplicas, "min.insync.replicas asks for more replicas than are in sync: klog topic describe"),
+        (ErrorCode::NotEnoughReplicas, "the ISR is smaller than min.insync.replicas; see 'klog topic describe'"),
     ];
     HINTS.iter().find(|(known, _)| *known == code).map(|(_, hint)| *hint)
 }

@@ -57,20 +57,22 @@ pub fn text<'a>(matches: &'a ArgMatches, name: &str) -> Option<&'a str> {
 
 /// A flag's value as a number.
 pub fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, Failure> {
-    let parse = |text: &str| text.parse().map_err(|_| Failure::usage(format!("--{name} {text}: not a whole number, or one out of range")));
+    let parse =
+        |text: &str| text.parse().map_err(|_| Failure::usage(format!("invalid --{name} '{text}': not an integer, or out of range")));
     text(matches, name).map(parse).transpose()
 }
 
 /// A flag's value as a duration.
 pub fn duration(matches: &ArgMatches, name: &str) -> Result<Option<Duration>, Failure> {
-    let refused = |text| Failure::usage(format!("--{name} {text}: not a duration, or one out of range")).hint("10s, 2m, 500ms");
+    let refused =
+        |text| Failure::usage(format!("invalid --{name} '{text}': not a duration, or out of range")).hint("examples: 10s, 2m, 500ms");
     text(matches, name).map(|text| parse_duration(text).ok_or_else(|| refused(text))).transpose()
 }
 
 /// The value of `--txn`.
 pub fn transactional_id(matches: &ArgMatches) -> Result<Option<&str>, Failure> {
     match text(matches, "txn") {
-        Some("") => Err(Failure::usage("--txn: a transactional id has at least one character")),
+        Some("") => Err(Failure::usage("--txn: the transactional id must not be empty")),
         id => Ok(id),
     }
 }
@@ -82,7 +84,8 @@ pub fn partitions(matches: &ArgMatches, name: &str) -> Result<Option<BTreeSet<i3
 
 /// `0,1,5-7`.
 pub fn parse_partitions(list: &str) -> Result<BTreeSet<i32>, Failure> {
-    let refused = || Failure::usage(format!("'{list}' are not partitions")).hint("numbers and ranges with commas: 0,1,5-7");
+    let refused =
+        || Failure::usage(format!("invalid partition list '{list}'")).hint("use comma-separated numbers and ranges, e.g. 0,1,5-7");
     let mut partitions = BTreeSet::new();
     for item in list.split(',') {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
@@ -90,8 +93,8 @@ pub fn parse_partitions(list: &str) -> Result<BTreeSet<i32>, Failure> {
         let last: i32 = last.parse().ok().filter(|last| first <= *last).ok_or_else(refused)?;
         partitions.extend((first..=last).take(limits::NAMED_PARTITIONS_MAX + 1));
         if limits::NAMED_PARTITIONS_MAX < partitions.len() {
-            let message = format!("'{item}': no more than {} partitions can be named", limits::NAMED_PARTITIONS_MAX);
-            return Err(Failure::usage(message).hint("where none is named, all are meant"));
+            let message = format!("too many partitions at '{item}': at most {} can be listed", limits::NAMED_PARTITIONS_MAX);
+            return Err(Failure::usage(message).hint("omit the list to select all partitions"));
         }
     }
     Ok(partitions)
@@ -104,13 +107,14 @@ pub fn assignment(matches: &ArgMatches) -> Result<Vec<Vec<BrokerId>>, Failure> {
     let assigned = list.split(',').map(|ids| ids.split(':').map(broker).collect::<Option<Vec<_>>>()).collect::<Option<Vec<_>>>();
     let are_distinct = |ids: &Vec<BrokerId>| BTreeSet::from_iter(ids).len() == ids.len();
     assigned.filter(|lists| lists.iter().all(are_distinct)).ok_or_else(|| {
-        Failure::usage(format!("--assign {list}: not lists of different broker ids")).hint("1:2,2:3 gives partition 0 to brokers 1 and 2")
+        Failure::usage(format!("invalid --assign '{list}': expected distinct broker ids for each partition"))
+            .hint("1:2,2:3 assigns partition 0 to brokers 1 and 2, and partition 1 to brokers 2 and 3")
     })
 }
 
 /// `key=value`.
 pub fn setting(text: &str) -> Result<(&str, &str), Failure> {
-    text.split_once('=').ok_or_else(|| Failure::usage(format!("'{text}' is not KEY=VALUE")))
+    text.split_once('=').ok_or_else(|| Failure::usage(format!("invalid argument '{text}': expected KEY=VALUE")))
 }
 
 /// Regular expressions that a whole name has to match.
@@ -119,13 +123,13 @@ pub fn patterns(texts: &[&str]) -> Result<Vec<(String, Regex)>, Failure> {
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let is_beginning = |text: &&str| !text.is_empty() && !text.ends_with('.') && text.chars().all(is_letter);
     if let Some(beginning) = texts.iter().find_map(|text| text.strip_suffix('*').filter(is_beginning)) {
-        let failure = Failure::usage(format!("in the regular expression '{beginning}*' the star repeats the last character alone"));
-        return Err(failure.hint(format!("'{beginning}.*' are all that begin so")));
+        let failure = Failure::usage(format!("'{beginning}*' is a regular expression, not a glob: '*' repeats only the last character"));
+        return Err(failure.hint(format!("use '{beginning}.*' to match a prefix")));
     }
     // `a)|(b` makes sense only between our brackets.
     let compile = |text: &&str| match Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$"))) {
         Ok(regex) => Ok(((*text).to_owned(), regex)),
-        Err(error) => Err(Failure::usage(format!("'{text}' is not a regular expression: {error}"))),
+        Err(error) => Err(Failure::usage(format!("invalid regular expression '{text}': {error}"))),
     };
     texts.iter().map(compile).collect()
 }

@@ -80,7 +80,7 @@ fn harmless(text: &str) -> String {
 /// Says what could not be written; a broken pipe stays one.
 pub fn on_stdout(error: io::Error) -> io::Error {
     let kind = if is_unheard(&error) { io::ErrorKind::BrokenPipe } else { error.kind() };
-    io::Error::new(kind, format!("writing to stdout: {error}"))
+    io::Error::new(kind, format!("cannot write to stdout: {error}"))
 }
 
 /// Whether nobody reads any more. Of a socket whose reader left something in it, the first write says so in its own way.
@@ -240,8 +240,8 @@ impl Talk {
             return Ok(());
         }
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-            return Err(Failure::failed("unconfirmed", format!("{question} There is no terminal to ask on"))
-                .hint("-y answers yes, --dry-run only shows what would happen"));
+            return Err(Failure::failed("unconfirmed", format!("{question} Cannot prompt without a terminal"))
+                .hint("use -y to confirm, or --dry-run to preview"));
         }
         let _ = io::stdout().flush();
         // What was typed or pasted before the question stood there is no answer to it.
@@ -255,7 +255,7 @@ impl Talk {
         }
         match (read, answer.trim().to_ascii_lowercase().as_str()) {
             (Ok(_), "y" | "yes") => Ok(()),
-            (Ok(_) | Err(_), _) => Err(Failure::failed("unconfirmed", "nothing was done")),
+            (Ok(_) | Err(_), _) => Err(Failure::failed("unconfirmed", "cancelled: nothing was changed")),
         }
     }
 

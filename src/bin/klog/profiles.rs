@@ -91,7 +91,7 @@ impl Profiles {
     pub fn pick<'a>(&'a self, named: Option<&'a str>) -> Result<Option<Picked<'a>>, Failure> {
         let Some(name) = named.or(self.current.as_deref()) else { return Ok(None) };
         let place = path().map_or_else(String::new, |path| format!(" in {}", path.display()));
-        let failure = || Failure::usage(format!("no profile '{name}'{place}")).hint(self.known());
+        let failure = || Failure::usage(format!("profile '{name}' does not exist{place}")).hint(self.known());
         let profile = self.profiles.get(name).ok_or_else(failure)?;
         Ok(Some(Picked { name, profile, typed: named.is_some() }))
     }
@@ -99,7 +99,7 @@ impl Profiles {
     /// Which there are, for somebody who asked for another.
     pub fn known(&self) -> String {
         let names: Vec<&str> = self.profiles.keys().map(String::as_str).collect();
-        if names.is_empty() { "there are no profiles".to_owned() } else { format!("there are: {}", names.join(", ")) }
+        if names.is_empty() { "there are no profiles".to_owned() } else { format!("available profiles: {}", names.join(", ")) }
     }
 
     fn read_from(path: &Path) -> anyhow::Result<Profiles> {

@@ -22,13 +22,13 @@ enum Kind {
 /// Verbs, their rules, and what else there is to say about topics.
 type Needs = (&'static [&'static str], &'static [Rule], &'static str);
 
-const TARGET: &str = "; that is for the source, and the target needs `create write`, a mirror's also `read alter alter-configs`";
+const TARGET: &str = " (on the source); the target needs 'create write', and for a mirror also 'read alter alter-configs'";
 
 /// `read`, `write`, `delete` and `alter` bring `describe` with them, and `alter-configs` brings `describe-configs`.
 const NEEDS: &[Needs] = {
     use Kind::{Cluster, Group, Topic, Txn};
     &[
-        (&["produce"], &[(Topic, "write"), (Txn, "write")], "; a topic that is not there needs `create`, too"),
+        (&["produce"], &[(Topic, "write"), (Txn, "write")], "; a topic that does not exist yet also needs 'create'"),
         (&["consume"], &[(Topic, "read"), (Group, "read")], ""),
         (&["topic create"], &[(Topic, "create describe")], ""),
         (&["topic list", "topic offsets", "top"], &[(Topic, "describe"), (Group, "describe"), (Cluster, "describe")], ""),
@@ -37,7 +37,7 @@ const NEEDS: &[Needs] = {
         (&["topic delete", "topic trim"], &[(Topic, "delete")], ""),
         (&["topic grow"], &[(Topic, "alter")], ""),
         (&["topic replicas", "cluster elect"], &[(Topic, "describe"), (Cluster, "alter")], ""),
-        (&["topic apply"], &[(Topic, "create alter alter-configs"), (Cluster, "alter")], "; --prune needs `delete`, too"),
+        (&["topic apply"], &[(Topic, "create alter alter-configs"), (Cluster, "alter")], "; --prune also needs 'delete'"),
         (&["topic copy", "mirror"], &[(Topic, "read describe-configs"), (Group, "read"), (Txn, "write")], TARGET),
         (&["group list", "group describe", "group export"], &[(Topic, "describe"), (Group, "describe")], ""),
         (&["group reset", "group kick"], &[(Topic, "read"), (Group, "read")], ""),
@@ -48,7 +48,7 @@ const NEEDS: &[Needs] = {
         (&["user", "acl"], &[(Cluster, "alter")], ""),
         (&["config get", "config describe", "quota list"], &[(Cluster, "describe-configs")], ""),
         (&["config", "quota"], &[(Cluster, "alter-configs")], ""),
-        (&["bench"], &[(Topic, "read write")], "; without -t it makes a topic, and needs `create delete`, too"),
+        (&["bench"], &[(Topic, "read write")], "; without -t, the temporary topic also needs 'create delete'"),
     ]
 };
 
@@ -84,7 +84,7 @@ pub fn hint(code: ErrorCode) -> Option<String> {
         Kind::Txn => ("--txn-id ID", ""),
         Kind::Cluster => ("--cluster", ""),
     };
-    Some(format!("somebody who may has to allow it: klog acl add {operations} --user NAME {what}{more}"))
+    Some(format!("ask an administrator to run 'klog acl add {operations} --user NAME {what}'{more}"))
 }
 
 #[cfg(test)]

@@ -112,7 +112,7 @@ impl Session {
         let names: Vec<TopicName> = before.topics.keys().filter(|name| topics.contains(name.as_str())).cloned().collect();
         let now = self.wait(self.client.metadata(Topics::Named(&names))).map_err(|error| exit::explain(&error.into()))?;
         match names.iter().find(|name| now.is_remade(name, before.topic_id(name))) {
-            Some(name) => Err(Failure::outdated(&format!("topic '{name}' was deleted and made again"))),
+            Some(name) => Err(Failure::outdated(&format!("topic '{name}' was deleted and recreated"))),
             None => Ok(()),
         }
     }
@@ -147,7 +147,7 @@ impl Session {
             tokio::select! {
                 () = &mut answer => return,
                 () = tokio::time::sleep(SLOW_AFTER) => match self.client.throttled() {
-                    pauses if pauses < PAUSES_TOLD => talk.note("the brokers have not answered yet (-X default.api.timeout.ms=MS waits less)"),
+                    pauses if pauses < PAUSES_TOLD => talk.note("still waiting for the brokers (timeout: -X default.api.timeout.ms=MS)"),
                     pauses => tell_pauses(pauses, talk),
                 },
             }
@@ -164,10 +164,7 @@ async fn tell_quota(client: Client, talk: Talk) {
 }
 
 fn tell_pauses(pauses: Duration, talk: Talk) {
-    talk.note(format!(
-        "a broker holds us to a quota: it has ordered {:.0} s of pauses so far (klog quota list)",
-        pauses.as_secs_f64().ceil()
-    ));
+    talk.note(format!("throttled by a broker quota for {:.0} s so far (see 'klog quota list')", pauses.as_secs_f64().ceil()));
 }
 
 /// An error of brokers that were not typed says where they come from: an environment may be older than the cluster. A login that a profile
@@ -185,7 +182,8 @@ fn told(error: ClientError, named: &Named) -> anyhow::Error {
     };
     let Some(profile) = &named.left_out else { return error };
     let mut failure = exit::explain(&error);
-    let hint = format!("the properties of profile '{profile}' are for its own brokers: --profile {profile} with -b uses them here");
+    let hint =
+        format!("the properties of profile '{profile}' apply only to its own brokers: pass --profile {profile} with -b to use them here");
     failure.hint = Some(failure.hint.iter().cloned().chain([hint]).collect::<Vec<_>>().join("; "));
     failure.into()
 }
@@ -265,8 +263,8 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
     if let (None, Some((brokers, path)), Some(Picked { name, profile, typed: true })) = (on_line, given, picked)
         && !is_of(brokers, profile)
     {
-        let failure = Failure::usage(format!("--profile {name} was given, but {path} names other brokers, {brokers}"));
-        return Err(failure.hint("-b says which are asked, with the properties of both").into());
+        let failure = Failure::usage(format!("--profile {name} conflicts with {path}, which sets different brokers: {brokers}"));
+        return Err(failure.hint("choose the brokers with -b; the properties of both then apply").into());
     }
     let environment = std::env::var("KLOG_BROKERS").ok();
     let (named, profile) = match choose(given, environment.as_deref(), picked)? {
@@ -274,7 +272,7 @@ pub fn config_with(matches: &ArgMatches, talk: Talk, own: Own<'_>) -> anyhow::Re
         None => (local(talk)?, None),
     };
     if let (By::Profile(name), Some(Picked { typed: false, .. }), Some(local)) = (&named.by, picked, cluster::named_by_environment()) {
-        talk.note(format!("the current profile '{name}' names the brokers, not {}={local}", cluster::VARIABLE));
+        talk.note(format!("using the brokers of the current profile '{name}'; ignoring {}={local}", cluster::VARIABLE));
     }
     aim_advice(matches);
     configure(matches, talk, Given { own, profile, password: password(), file }, named)
@@ -295,11 +293,11 @@ pub fn typed_brokers(matches: &ArgMatches) -> Option<(&str, &'static str)> {
 pub fn config_of_side(matches: &ArgMatches, talk: Talk, flag: &str, own: Own<'_>) -> anyhow::Result<Target> {
     let place = text(matches, flag).unwrap_or_default();
     if let Some(path) = client_file::typed(matches) {
-        let failure = Failure::usage(format!("-F {path} would count for both clusters, and so would a password in it"));
-        return Err(failure.hint("a profile for each side: klog profile set NAME -F FILE").into());
+        let failure = Failure::usage(format!("cannot use -F {path}: its properties, including any password, would apply to both clusters"));
+        return Err(failure.hint("create a profile for each cluster with 'klog profile set NAME -F FILE'").into());
     }
     if property(matches, BROKERS).is_some() {
-        return Err(Failure::usage(format!("-X {BROKERS}: the brokers are named by {}", flag.to_uppercase())).into());
+        return Err(Failure::usage(format!("cannot use -X {BROKERS}: the brokers are set by {}", flag.to_uppercase())).into());
     }
     let profiles = Profiles::read()?;
     let (named, profile) = match profiles.profiles.get(place) {
@@ -354,7 +352,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         file.properties.iter().map(|(key, _)| key.as_str()).chain(typed_properties(matches).map(|(key, _)| key)).collect();
     let of_profile = profile.map(|profile| file.leaves(profile, talk)).unwrap_or_default();
     for (key, value) in of_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::replaces(later, key))) {
-        client.set(key, value).with_context(|| format!("in the profile of {}", profiles::path().unwrap_or_default().display()))?;
+        client.set(key, value).with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
     }
     for (key, value) in &file.properties {
         client.set(key, value).with_context(|| file.path.clone())?;
@@ -369,7 +367,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     }
     for property in texts(matches, "property") {
         let Some((key, value)) = property.split_once('=').map(in_kafkas_words) else {
-            return Err(Failure::usage(format!("-X {}: a property is KEY=VALUE", klog::types::shown_key(property))).into());
+            return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
         client.set(key, value)?;
     }
@@ -382,7 +380,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         client.set("sasl.oauthbearer.client.secret", &password)?;
     }
     if client.security.tls && client.security.any_certificate && property(matches, VERIFIES).is_none() {
-        talk.note(format!("whoever answers is taken for a broker: {VERIFIES}=false"));
+        talk.note(format!("broker certificates are not verified: {VERIFIES}=false"));
     }
     Ok(Target { client, named, talk })
 }
@@ -396,7 +394,7 @@ fn without_protocol(server: &str) -> &str {
 pub fn servers(servers: &str, source: &str) -> Result<ClientConfig, Failure> {
     let config = ClientConfig::new(servers);
     if config.bootstrap_servers.is_empty() {
-        return Err(Failure::usage(format!("{source} names no broker")).hint("give host:port,host:port"));
+        return Err(Failure::usage(format!("{source}: the broker list is empty")).hint("expected HOST:PORT[,HOST:PORT...]"));
     }
     // Two colons and more are an IPv6 address.
     let no_port = |server: &&String| {
@@ -405,7 +403,7 @@ pub fn servers(servers: &str, source: &str) -> Result<ClientConfig, Failure> {
         server.is_empty() || behind_host.split_once(':').is_some_and(|(_, port)| !port.contains(':') && port.parse::<u16>().is_err())
     };
     match config.bootstrap_servers.iter().find(no_port) {
-        Some(server) => Err(Failure::usage(format!("{source}: '{server}' is not HOST:PORT"))),
+        Some(server) => Err(Failure::usage(format!("{source}: invalid broker address '{server}': expected HOST:PORT"))),
         None => Ok(config),
     }
 }
@@ -418,8 +416,8 @@ fn choose<'a>(given: Option<(&str, &str)>, environment: Option<&str>, picked: Op
     Ok(Some(match (given, environment, picked) {
         (Some((brokers, by)), _, _) => typed(brokers, by, picked),
         (None, Some(brokers), Some(Picked { name, profile, typed: true })) if !is_of(brokers, profile) => {
-            let message = format!("--profile {name} was given, but KLOG_BROKERS names other brokers, {brokers}");
-            let hint = format!("without KLOG_BROKERS the profile's count; -b {} names them", profile.brokers);
+            let message = format!("--profile {name} conflicts with KLOG_BROKERS, which sets different brokers: {brokers}");
+            let hint = format!("to use the profile's brokers, unset KLOG_BROKERS or pass -b {}", profile.brokers);
             return Err(Failure::usage(message).hint(hint));
         }
         (None, Some(brokers), _) => of_others(Named::new(brokers, By::Environment), picked),
@@ -468,7 +466,9 @@ pub fn usual_brokers() -> Option<String> {
 /// What is here: a local cluster, whose name a person has to know, or what might listen where Kafka does.
 fn local(talk: Talk) -> Result<Named, Failure> {
     let which = |error: ClusterError| match error {
-        several @ ClusterError::Several { .. } => failure(several).hint("KLOG_CLUSTER=NAME says which; -b HOST:PORT names any brokers"),
+        several @ ClusterError::Several { .. } => {
+            failure(several).hint("select a cluster with KLOG_CLUSTER=NAME, or brokers with -b HOST:PORT")
+        }
         error => failure(error),
     };
     match cluster::running().map_err(which)? {
@@ -479,8 +479,9 @@ fn local(talk: Talk) -> Result<Named, Failure> {
         // Whoever listens where Kafka does is not the one that was named.
         None => match cluster::named_by_environment() {
             Some(name) => {
-                let failure = Failure::failed("unreachable", format!("no node of cluster '{name}' runs ({})", cluster::VARIABLE));
-                Err(failure.hint("klog cluster up -d starts it"))
+                let failure =
+                    Failure::failed("unreachable", format!("cluster '{name}' has no running nodes (selected by {})", cluster::VARIABLE));
+                Err(failure.hint("start it with 'klog cluster up -d'"))
             }
             None => Ok(Named::new("localhost:9092", By::Nobody)),
         },
@@ -535,7 +536,7 @@ mod tests {
         }
         // Who types a profile means its brokers.
         let refused = choose(None, Some("a:1"), typed).unwrap_err();
-        assert!(refused.to_string().contains("KLOG_BROKERS names other brokers, a:1"), "{refused}");
+        assert!(refused.to_string().contains("KLOG_BROKERS, which sets different brokers: a:1"), "{refused}");
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::output::Talk;
 
 /// A verb that has not ended so long after a signal says why.
 const LINGERS_AFTER: Duration = Duration::from_secs(3);
-const LINGERING: &str = "what was begun is still being finished; a second signal ends at once, without that";
+const LINGERING: &str = "finishing pending work; send a second signal to exit immediately without finishing";
 
 /// Each SIGINT with who has sent it.
 static INTERRUPTS: Mutex<Option<SignalsInfo<WithRawSiginfo>>> = Mutex::new(None);
@@ -69,7 +69,7 @@ pub fn deafen() {
 
 /// A runtime whose own threads are deaf, see [`deafen`].
 pub fn runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
-    builder.on_thread_start(deafen).enable_all().build().context("starting the runtime")
+    builder.on_thread_start(deafen).enable_all().build().context("cannot start the async runtime")
 }
 
 /// Whether the verb was asked to end.

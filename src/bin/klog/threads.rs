@@ -18,6 +18,6 @@ pub fn check(count: usize) -> anyhow::Result<()> {
     });
     started.map_err(|error| {
         let failure = Failure::failed("no_threads", format!("cannot start {count} threads: {error}"));
-        failure.hint("allow more: ulimit -u and -v, or the container's limit on processes").into()
+        failure.hint("raise 'ulimit -u', 'ulimit -v' or the container's process limit").into()
     })
 }

@@ -34,7 +34,7 @@ const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.
 const STAMP_BYTES: usize = 16;
 /// Values come again after so many bytes: more than a batch has, or a codec would pack them to next to nothing.
 const LETTERS_BYTES: usize = 2 << 20;
-const CUT: &str = "a signal came before the end of the measurement";
+const CUT: &str = "interrupted before the end of the benchmark";
 
 /// Where a measurement happens.
 struct Place {
@@ -63,7 +63,7 @@ struct Load {
 fn size(matches: &ArgMatches) -> Result<usize, Failure> {
     match number(matches, "size")?.unwrap_or(100) {
         size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
-        size => Err(Failure::usage(format!("--size {size}: a request has at most {} bytes", limits::FRAME_BYTES_MAX))),
+        size => Err(Failure::usage(format!("invalid --size '{size}': the maximum request size is {} bytes", limits::FRAME_BYTES_MAX))),
     }
 }
 
@@ -71,14 +71,14 @@ impl Load {
     fn read(matches: &ArgMatches, count: u64) -> Result<Load, Failure> {
         let load = Load { count: number(matches, "count")?.unwrap_or(count), size: size(matches)?, rate: None };
         match load.count {
-            0 => Err(Failure::usage("-c 0: there is nothing to measure")),
+            0 => Err(Failure::usage("-c must be at least 1")),
             _ => Ok(load),
         }
     }
 
     fn rate(mut self, rate: Option<u32>) -> Result<Load, Failure> {
         if rate == Some(0) {
-            return Err(Failure::usage("--rate 0 would store nothing"));
+            return Err(Failure::usage("--rate must be at least 1"));
         }
         self.rate = rate;
         Ok(self)
@@ -94,7 +94,7 @@ impl Load {
 fn refuse_beside_topic(matches: &ArgMatches, flags: &[&str]) -> Result<(), Failure> {
     match flags.iter().find(|flag| text(matches, flag).is_some()) {
         Some(flag) if text(matches, "topic").is_some() => {
-            Err(Failure::usage(format!("--{flag} is for a topic that is made: leave it out with -t")))
+            Err(Failure::usage(format!("cannot use --{flag} with -t: it applies only to the temporary benchmark topic")))
         }
         Some(_) | None => Ok(()),
     }
@@ -137,7 +137,7 @@ impl Place {
             let deleted = self.session.wait(self.session.client.admin().delete_topics(std::slice::from_ref(&self.topic)));
             let deleted = deleted.map(|each| each.into_iter().try_for_each(|(_, outcome)| outcome));
             if let Ok(Err(error)) | Err(error) = deleted {
-                talk.warn(format!("topic {} is left behind: {error}", self.topic));
+                talk.warn(format!("cannot delete the benchmark topic '{}': {error}", self.topic));
             }
         }
         let mut outcome = measured?;
@@ -273,7 +273,7 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 })?;
                 progress.set(records);
             } else if place.lost_after() <= last_news.elapsed() {
-                let message = format!("{} came, and no more within {} s", count_of(records, "record"), place.lost_after().as_secs());
+                let message = format!("received {}, then nothing for {} s", count_of(records, "record"), place.lost_after().as_secs());
                 return Err(Failure::failed("timeout", message).into());
             }
         }
@@ -291,7 +291,7 @@ pub fn latency(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let load = Load { size: load.size.max(STAMP_BYTES), ..load };
     // Somebody else's open transaction would hold back what is measured.
     let defaults = [("isolation.level", "read_uncommitted")];
-    Place::open(matches, talk, &defaults)?.measure(talk, "passed through", |place| place.pass_through(&load, talk))
+    Place::open(matches, talk, &defaults)?.measure(talk, "delivered", |place| place.pass_through(&load, talk))
 }
 
 impl Place {
@@ -313,7 +313,7 @@ impl Place {
                 each_record(event, |_| ControlFlow::Continue(()))?;
             }
         }
-        let mut progress = talk.progress("passed through", Some(load.count), Unit::Records);
+        let mut progress = talk.progress("delivered", Some(load.count), Unit::Records);
         let mut latencies = histogram()?;
         let (mut pushed, mut arrived, mut last_news) = (0, 0, Instant::now());
         // Others may write to the topic too.
@@ -348,8 +348,9 @@ impl Place {
         let tally = self.close(producer, &tally)?;
         progress.clear();
         let lost = if self.stop.asked() { 0 } else { load.count - arrived.min(load.count) };
-        let reason =
-            tally.reason.or_else(|| (0 < lost).then(|| format!("{lost} records did not come within {} s", self.lost_after().as_secs())));
+        let reason = tally
+            .reason
+            .or_else(|| (0 < lost).then(|| format!("{lost} records were not received within {} s", self.lost_after().as_secs())));
         let seconds = started.elapsed().as_secs_f64();
         Ok(Outcome { records: arrived, failed: lost, reason, bytes: arrived * load.size as u64, seconds, latencies: Some(latencies) })
     }
@@ -425,14 +426,14 @@ impl Outcome {
             (0, None) => return Ok(()),
             _ if talk.json => (),
             (0, Some(reason)) => talk.warn(reason),
-            (failed, reason) => talk.warn(format!("{} failed: {}", count_of(failed, "record"), reason.unwrap_or("no reason is known"))),
+            (failed, reason) => talk.warn(format!("{} failed: {}", count_of(failed, "record"), reason.unwrap_or("unknown error"))),
         }
         Err(Silent(FAILED).into())
     }
 }
 
 fn histogram() -> anyhow::Result<Histogram<u64>> {
-    Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("a histogram")
+    Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("cannot create the latency histogram")
 }
 
 /// From when a record's latency counts, in microseconds since `began`: from now, but one that is late has waited since it was `due`. Otherwise

@@ -10,12 +10,13 @@ use crate::advice::{self, word};
 pub const NOT_STARTED: &str = "node_not_started";
 
 /// What is lost with the state file of a cluster.
-pub const SETTINGS_GO: &str = "nodes that did not run need their settings again (--set or -f), or retention and access are the defaults";
+pub const SETTINGS_GO: &str =
+    "nodes that were not running need their configs again (--set or -f), or retention and access control revert to the defaults";
 
 /// What to do where nobody is the controller.
 pub fn way_to_controller() -> String {
-    let look = if advice::is_aimed() { "" } else { ": klog cluster status shows them" };
-    format!("a majority of the voters has to run and reach each other (one with a new disk does not count){look}")
+    let look = if advice::is_aimed() { "" } else { "; see 'klog cluster status'" };
+    format!("a majority of the voters must be running and able to reach each other (a voter with a new disk does not count){look}")
 }
 
 /// No broker has found one in that time.
@@ -27,14 +28,14 @@ pub fn no_controller(within: std::time::Duration) -> Failure {
 fn way_back(id: BrokerId, is: State) -> Option<String> {
     match is {
         State::Running => None,
-        State::Paused => Some(format!("klog cluster resume {id} lets it go on")),
-        State::Stopped | State::Killed | State::Died => Some(format!("klog cluster start {id} starts it")),
+        State::Paused => Some(format!("resume it with 'klog cluster resume {id}'")),
+        State::Stopped | State::Killed | State::Died => Some(format!("start it with 'klog cluster start {id}'")),
     }
 }
 
 /// The same for nodes of which it is not known why.
 fn ways_back(ids: &[BrokerId]) -> String {
-    format!("klog cluster start {0} first (klog cluster resume {0} if paused)", joined(ids, " "))
+    format!("run 'klog cluster start {0}' first ('klog cluster resume {0}' if paused)", joined(ids, " "))
 }
 
 /// What a person or a script is told.
@@ -43,65 +44,62 @@ pub fn failure(error: ClusterError) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
         ClusterError::Name { .. } => Failure::usage(message),
-        ClusterError::NoHome => failed("no_home").hint("HOME=DIR klog cluster … takes DIR/.local/share/klog/clusters"),
+        ClusterError::NoHome => failed("no_home").hint("set HOME=DIR to keep clusters in DIR/.local/share/klog/clusters"),
         ClusterError::Unknown { known, name } if known.is_empty() => {
             let named = advice::flag("--name", Some(name.as_str()).filter(|name| *name != DEFAULT_NAME && !name.contains('/')));
-            failed("unknown_cluster").hint(format!("klog cluster up{named} starts one"))
+            failed("unknown_cluster").hint(format!("to create it, run: klog cluster up{named}"))
         }
-        ClusterError::Unknown { known, .. } => failed("unknown_cluster").hint(format!("there are: {}", known.join(", "))),
-        ClusterError::Several { .. } => Failure::usage(message).hint("--name NAME says which"),
-        ClusterError::NoNode { known, .. } => failed("unknown_node").hint(format!("its nodes are {}", joined(&known, ","))),
+        ClusterError::Unknown { known, .. } => failed("unknown_cluster").hint(format!("available clusters: {}", known.join(", "))),
+        ClusterError::Several { .. } => Failure::usage(message).hint("select one with --name NAME"),
+        ClusterError::NoNode { known, .. } => failed("unknown_node").hint(format!("available nodes: {}", joined(&known, ","))),
         ClusterError::WrongState { id, is } => match way_back(id, is) {
             Some(hint) => failed("wrong_state").hint(hint),
             None => failed("wrong_state"),
         },
-        ClusterError::Running { .. } => failed("running").hint("klog cluster down stops it"),
+        ClusterError::Running { .. } => failed("running").hint("stop it with 'klog cluster down'"),
         ClusterError::Busy { .. } => failed("busy"),
-        ClusterError::Different { .. } => {
-            failed("different").hint("klog cluster up takes it as it is, klog cluster add adds a node, klog cluster rm removes it")
-        }
-        ClusterError::PortKept { .. } => failed("port_kept").hint("klog cluster down first, then klog cluster up with the port"),
+        ClusterError::Different { .. } => failed("different")
+            .hint("start it unchanged with 'klog cluster up', add a node with 'klog cluster add', or delete it with 'klog cluster rm'"),
+        ClusterError::PortKept { .. } => failed("port_kept").hint("run 'klog cluster down', then 'klog cluster up' with the new port"),
         ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
         ClusterError::StateFile { path, .. } => failed("state_file")
-            .hint(format!("with {} moved away klog cluster up finds the nodes and their data; {SETTINGS_GO}", path.display())),
+            .hint(format!("move {} away and run 'klog cluster up' to recover the nodes and their data; {SETTINGS_GO}", path.display())),
         ClusterError::Description { .. } => Failure::usage(message),
         ClusterError::PortTaken { .. } => {
-            failed("port_taken").hint("klog cluster up --port PORT takes others, --port auto those that are free")
+            failed("port_taken").hint("choose other ports with 'klog cluster up --port PORT', or use --port auto to pick free ones")
         }
         ClusterError::DataTaken { holder: None, .. } => {
-            failed("data_taken").hint("that process cannot be seen from here: end it in the container or sandbox where it was started")
+            failed("data_taken").hint("the process is not visible from here: stop it in the container or sandbox where it was started")
         }
         ClusterError::DataTaken { .. } => failed("data_taken"),
-        ClusterError::DataForeign { .. } => failed("data_foreign").hint("klog cluster up --data DIR takes another place"),
+        ClusterError::DataForeign { .. } => failed("data_foreign").hint("choose another directory with 'klog cluster up --data DIR'"),
         ClusterError::OnlyVoterEmpty { .. } => {
-            failed("data_lost").hint("put the folder back; klog cluster rm gives up the data of all nodes")
+            failed("data_lost").hint("restore the data directory, or delete the data of all nodes with 'klog cluster rm'")
         }
-        ClusterError::DataOfOther { name, .. } => {
-            failed("data_of_other").hint(format!("klog cluster up --name {} starts it, --data DIR takes another place", word(&name)))
-        }
+        ClusterError::DataOfOther { name, .. } => failed("data_of_other")
+            .hint(format!("choose another directory with --data DIR, or start that cluster: klog cluster up --name {}", word(&name))),
         ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => failed(NOT_STARTED),
         ClusterError::LastNode { .. } => failed("last_node"),
-        ClusterError::TooFewNodes { tp, .. } => {
-            failed("too_few_nodes").hint(format!("klog cluster add adds a node, klog topic delete {} removes the topic", tp.topic))
-        }
+        ClusterError::TooFewNodes { tp, left, .. } => failed("too_few_nodes").hint(format!(
+            "lower the replication factor with 'klog topic replicas {} -r {left}', or add a node with 'klog cluster add'",
+            tp.topic
+        )),
         ClusterError::NoTopics { .. } => failed("topics_not_made"),
         ClusterError::ReplicaDown { ref tp, id, is } => {
-            let without = format!("klog topic replicas {} -r N --on IDS does without node {id}", tp.topic);
+            let without = format!("to exclude node {id}, reassign with 'klog topic replicas {} -r N --on IDS'", tp.topic);
             failed("replica_down").hint(way_back(id, is).into_iter().chain([without]).collect::<Vec<_>>().join("; "))
         }
         ClusterError::SourceDown { id, is, .. } => failed("replica_down").hint(way_back(id, is).unwrap_or_default()),
-        ClusterError::HiddenReplicas { .. } => {
-            failed("not_moved").hint("klog acl list shows them; that user has to be allowed to describe all topics")
-        }
+        ClusterError::HiddenReplicas { .. } => failed("not_moved").hint("allow that user to describe all topics; see 'klog acl list'"),
         ClusterError::NotMoved { id, .. } => {
-            failed("not_moved").hint(format!("what had not moved stays on node {id}; klog cluster logs says what the nodes met"))
+            failed("not_moved").hint(format!("partitions that were not reassigned remain on node {id}; see 'klog cluster logs'"))
         }
         ClusterError::NoController { .. } => failed("no_controller").hint(way_to_controller()),
-        ClusterError::NoMajority { down, .. } => failed("no_majority").hint(format!("{}, or klog cluster heal", ways_back(&down))),
-        ClusterError::CutOff { .. } => failed("cut_off").hint("klog cluster heal mends that"),
+        ClusterError::NoMajority { down, .. } => failed("no_majority").hint(format!("{}, or 'klog cluster heal'", ways_back(&down))),
+        ClusterError::CutOff { .. } => failed("cut_off").hint("restore the network with 'klog cluster heal'"),
         ClusterError::TooFewVoters { down } => failed("no_majority").hint(ways_back(&down)),
         ClusterError::NotLetGo { id, .. } => {
-            failed("not_let_go").hint(format!("klog cluster quorum shows who votes; klog cluster decommission {id} tries again"))
+            failed("not_let_go").hint(format!("check the voters with 'klog cluster quorum', then retry 'klog cluster decommission {id}'"))
         }
         ClusterError::Fault { .. } => failed("fault_not_set"),
         ClusterError::Client(error) => of_client(&error, message),

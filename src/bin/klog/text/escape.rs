@@ -16,19 +16,19 @@ pub fn unescape(text: &str) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-const KNOWN: &str = r"escapes are \n \t \r \0 \\ and \xNN";
+const KNOWN: &str = r"the supported escapes are \n \t \r \0 \\ and \xNN";
 
 /// Reads one escape, `text` beginning after the backslash; gives its byte and what follows.
 pub fn escape(text: &str) -> Result<(u8, &str), String> {
     let mut chars = text.chars();
     let byte = match chars.next() {
-        None => return Err("a backslash at the end".to_owned()),
+        None => return Err("trailing backslash".to_owned()),
         Some('n') => b'\n',
         Some('t') => b'\t',
         Some('r') => b'\r',
         // To printf and kcat that is an octal number.
         Some('0') if chars.as_str().starts_with(|next: char| next.is_digit(8)) => {
-            return Err(r"\0 before a digit: write the byte as \xNN".to_owned());
+            return Err(r"unsupported octal escape (use \xNN)".to_owned());
         }
         Some('0') => 0,
         Some('\\') => b'\\',

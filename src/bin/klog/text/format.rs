@@ -81,12 +81,12 @@ enum Attribute {
 }
 
 /// All verbs, for `--help`.
-pub const GRAMMAR: &str = r"%t topic  %p partition  %o offset  %k key  %v value (also %s)  %K %V their sizes (-1 for null; also %S)
-%R value size as 4 bytes  %h headers n=v,…  %h{…} each header through a format (%k name, %v value, %i number)
+pub const GRAMMAR: &str = r"%t topic  %p partition  %o offset  %k key  %v value (also %s)  %K %V key and value size (-1 for null; also %S)
+%R value size as 4 bytes  %h headers n=v,…  %h{…} format for each header (%k name, %v value, %i index)
 %H number of headers  %T timestamp in ms  %d RFC 3339  %d{strftime}  %e leader epoch  %x %y producer id and epoch
 %a{compression} %a{timestamp-type} %a{txn} %a{control}  %[ %| %] log start, last stable offset, high watermark
-%i number of the record  %% a percent sign;  escapes \n \t \r \0 \\ \xNN
-Modifiers: {hex} {base64} {json} of bytes; {hex} {big8..big64} {little8..little64} of numbers";
+%i record number  %% a percent sign;  escapes \n \t \r \0 \\ \xNN
+Modifiers: {hex} {base64} {json} for bytes; {hex} {big8..big64} {little8..little64} for numbers";
 
 impl Format {
     /// Compiles a format. `null` is written where a key, value or header has none.
@@ -114,9 +114,8 @@ impl Format {
     /// Refuses a record with a size that its place in the format cannot hold: whoever reads that would take its bytes for other records.
     pub fn check_sizes(&self, row: &Row<'_>) -> Result<(), Failure> {
         let Some((size, max)) = too_large(&self.pieces, row) else { return Ok(()) };
-        let message =
-            format!("{}-{}, offset {}: a size of {size}, where the format has room for {max}", row.topic, row.partition, row.offset);
-        Err(Failure::failed("format_too_narrow", message).hint("{big32} and {little32} hold every size"))
+        let message = format!("{}-{}, offset {}: size {size} exceeds the format's maximum of {max}", row.topic, row.partition, row.offset);
+        Err(Failure::failed("format_too_narrow", message).hint("use {big32} or {little32}, which fit any size"))
     }
 
     /// Appends the record.
@@ -268,7 +267,7 @@ fn pieces(text: &str) -> Result<Vec<Piece>, String> {
                 rest = after;
             }
             '%' => {
-                let letter = rest[1..].chars().next().ok_or("a % at the end")?;
+                let letter = rest[1..].chars().next().ok_or("trailing %")?;
                 let after = &rest[1 + letter.len_utf8()..];
                 if letter == '%' {
                     literal.push(b'%');
@@ -307,7 +306,7 @@ pub fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str), String
         if depth == 0 {
             let content = &inner[..at];
             if letter == 'h' && content.replace("%%", "").contains("%h{") {
-                return Err("%h{…} inside of %h{…}".to_owned());
+                return Err("nested %h{…}".to_owned());
             }
             let word = content.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') && !content.is_empty();
             return match word || matches!(letter, 'h' | 'd') {
@@ -317,7 +316,7 @@ pub fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str), String
         }
     }
     match letter {
-        'h' | 'd' | 'a' => Err(format!("a {{ without }} after %{letter}")),
+        'h' | 'd' | 'a' => Err(format!("unclosed {{ after %{letter}")),
         _ => Ok((None, text)),
     }
 }
@@ -347,7 +346,7 @@ fn piece(letter: char, modifier: Option<&str>) -> Result<Piece, String> {
         'd' => date(modifier),
         'h' => Ok(Piece::Headers(modifier.map(pieces).transpose()?)),
         'a' => attribute(modifier),
-        other => Err(format!("unknown verb %{other}")),
+        other => Err(format!("unknown placeholder %{other}")),
     }
 }
 
@@ -364,7 +363,7 @@ fn attribute(modifier: Option<&str>) -> Result<Piece, String> {
         Some("timestamp-type") => Attribute::TimestampType,
         Some("txn") => Attribute::Transaction,
         Some("control") => Attribute::Control,
-        None | Some(_) => return Err("%a without {compression}, {timestamp-type}, {txn} or {control}".to_owned()),
+        None | Some(_) => return Err("%a requires {compression}, {timestamp-type}, {txn} or {control}".to_owned()),
     };
     Ok(Piece::Attribute(attribute))
 }

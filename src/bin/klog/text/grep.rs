@@ -21,8 +21,7 @@ enum Place {
 }
 
 /// What a mistaken condition is answered with.
-pub const GRAMMAR: &str =
-    "k:REGEX for the key, v:REGEX for the value, h:NAME:REGEX for a header, with ! before it for those that do not match";
+pub const GRAMMAR: &str = "use k:REGEX for the key, v:REGEX for the value or h:NAME:REGEX for a header; a leading ! inverts the match";
 
 impl Grep {
     /// Reads `[!]k:REGEX`, `[!]v:REGEX` or `[!]h:NAME:REGEX`.
@@ -31,7 +30,7 @@ impl Grep {
             Some(rest) => (true, rest),
             None => (false, text),
         };
-        let refused = || Failure::usage(format!("--grep '{text}' says not where to look")).hint(GRAMMAR);
+        let refused = || Failure::usage(format!("invalid --grep '{text}': expected a k:, v: or h:NAME: prefix")).hint(GRAMMAR);
         let (place, pattern) = match rest.split_once(':').ok_or_else(refused)? {
             ("k", pattern) => (Place::Key, pattern),
             ("v", pattern) => (Place::Value, pattern),
@@ -41,7 +40,7 @@ impl Grep {
             }
             (_, _) => return Err(refused()),
         };
-        let regex = Regex::new(pattern).map_err(|error| Failure::usage(format!("--grep '{text}': {error}")))?;
+        let regex = Regex::new(pattern).map_err(|error| Failure::usage(format!("invalid --grep '{text}': {error}")))?;
         Ok(Grep { negated, place, regex })
     }
 

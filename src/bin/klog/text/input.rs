@@ -110,9 +110,10 @@ impl Shape {
         let is_marked = first.starts_with(BYTE_ORDER_MARK.as_bytes()) && matches!(self, Shape::Delimited(_) | Shape::Format(_));
         let has_returns = is_lines && memchr(b'\n', first).is_some_and(|at| first[..at].ends_with(b"\r"));
         let told = [
-            is_wide.then_some("the input looks like UTF-16, and is taken as bytes: iconv -f UTF-16 -t UTF-8 makes lines of it"),
-            is_marked.then_some("the input begins with a byte order mark, which is part of the first record: tail -c +4 takes it off"),
-            has_returns.then_some(r"the first line ends in CR LF, and the CR is part of the record: -D '\r\n' leaves it out"),
+            is_wide.then_some("the input looks like UTF-16 but is read as raw bytes; convert it with 'iconv -f UTF-16 -t UTF-8'"),
+            is_marked
+                .then_some("the input starts with a byte order mark, which becomes part of the first record; remove it with 'tail -c +4'"),
+            has_returns.then_some(r"the first line ends in CR LF, and the CR becomes part of the record; use -D '\r\n' to strip it"),
         ];
         told.into_iter().flatten()
     }

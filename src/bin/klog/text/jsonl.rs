@@ -264,24 +264,28 @@ pub fn parse(line: &[u8]) -> Result<Option<Parsed<'_>>, String> {
     }
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
         if error.to_string().starts_with("unknown field `tstype`") {
-            return "this is kcat's JSON, which garbles what is no text; where all is text, jq -c '{key, value: .payload}' makes klog's of it".to_owned();
+            return "kcat's JSON format is not supported because it corrupts binary data; convert text records with jq -c \
+                 '{key, value: .payload}'"
+                .to_owned();
         }
-        let hint = if error.is_eof() { "; an object is one line, as jq -c writes it" } else { "" };
+        let hint = if error.is_eof() { "; expected one object per line, as written by 'jq -c'" } else { "" };
         error.to_string().replace(" at line 1 column", " at column") + hint
     })?;
     if line.input.is_some() || line.input_b64.is_some() {
-        return Err("this is what --failed kept of a line that was no record: mend the text in \"input\" and give that".to_owned());
+        return Err(
+            "--failed saved this line as unparsable input: correct the text in its \"input\" field and produce that instead".to_owned()
+        );
     }
     if line.control {
         return Ok(None);
     }
     let mut headers = Vec::with_capacity(line.headers.len());
     for header in line.headers {
-        let name = field("name", header.name, header.name_b64)?.ok_or("a header without a name")?;
+        let name = field("name", header.name, header.name_b64)?.ok_or("missing header name")?;
         headers.push((name, field("value", header.value, header.value_b64)?));
     }
     if let Some(partition) = line.partition.filter(|partition| *partition < 0) {
-        return Err(format!("{partition} is not a partition"));
+        return Err(format!("invalid partition {partition}"));
     }
     line.timestamp.map(super::time::check_timestamp).transpose()?;
     Ok(Some(Parsed {
@@ -301,7 +305,7 @@ fn field<'a>(name: &str, json: Option<&'a RawValue>, base64: Option<Cow<'a, str>
         return Ok(base64.map(decode).transpose()?.map(Cow::Owned));
     };
     if base64.is_some() {
-        return Err(format!("both {name} and {name}_b64"));
+        return Err(format!("cannot set both {name} and {name}_b64"));
     }
     if !json.starts_with('"') {
         return Ok(Some(Cow::Borrowed(json.as_bytes())));
@@ -384,11 +388,11 @@ mod tests {
             (r#"{"topic":"t","tstype":"create","ts":1,"broker":1,"key":null,"payload":"v"}"#, "kcat"),
             (r#"{"value":"x","value_b64":""}"#, "both value and value_b64"),
             (r#"{"value_b64":"?"}"#, "value_b64"),
-            (r#"{"headers":[{"value":"x"}]}"#, "a header without a name"),
+            (r#"{"headers":[{"value":"x"}]}"#, "missing header name"),
             (r#"{"value":"x"} trailing"#, "trailing"),
             (r#"{"value":"\ud800"}"#, "value"),
-            (r#"{"value":"x","partition":-1}"#, "-1 is not a partition"),
-            (r#"{"value":"x","timestamp":-5}"#, "-5 is not a timestamp"),
+            (r#"{"value":"x","partition":-1}"#, "invalid partition -1"),
+            (r#"{"value":"x","timestamp":-5}"#, "invalid timestamp -5"),
         ] {
             let error = parse(line.as_bytes()).unwrap_err();
             assert!(error.contains(told), "{line}: {error}");

@@ -32,8 +32,9 @@ pub struct Range {
 }
 
 /// What a mistaken position is answered with.
-pub const GRAMMAR: &str = "start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2, @TIME:+1h; \
-                           TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration back as in @-1h";
+pub const GRAMMAR: &str = "expected start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2 \
+     or @TIME:+1h; TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as \
+     @-1h";
 
 /// The most digits of an hour.
 const HOUR_DIGITS: usize = 2;
@@ -50,9 +51,9 @@ impl Edge {
     pub fn unless_ahead(self, now_ms: i64) -> Result<Edge, Failure> {
         match self {
             Edge::Time(ms) if AHEAD_MS_MAX < ms.saturating_sub(now_ms) => {
-                let failure = Failure::usage(format!("the time was read as {}, which is more than a day ahead", show_time(ms)));
+                let failure = Failure::usage(format!("the time was parsed as {}, which is more than a day in the future", show_time(ms)));
                 Err(failure
-                    .hint("a time is written as @2026-01-31T12:00, or in epoch seconds or milliseconds; 'end' is behind all records"))
+                    .hint("write a time as @2026-01-31T12:00, or in epoch seconds or milliseconds; use 'end' for the end of the log"))
             }
             _ => Ok(self),
         }
@@ -150,7 +151,7 @@ fn edge(text: &str, now_ms: i64) -> Option<Edge> {
 }
 
 fn refused(text: &str) -> Failure {
-    Failure::usage(format!("'{text}' is not a position")).hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
+    Failure::usage(format!("invalid offset '{text}'")).hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
 }
 
 #[cfg(test)]

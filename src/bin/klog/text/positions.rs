@@ -18,7 +18,7 @@ pub fn parse(text: &str, group: &str) -> Result<Positions, Failure> {
     let mut has_groups = None;
     for (number, line) in (1..).zip(text.lines()) {
         let wrong = |what: &str| Failure::usage(format!("line {number}: '{line}' {what}"));
-        let unreadable = || wrong("is not topic,partition,offset");
+        let unreadable = || wrong("is not in the format topic,partition,offset");
         // A spreadsheet writes the cells that were emptied, too.
         let cells = line.trim_end_matches([',', ';', ' ', '\t']);
         if cells.is_empty() {
@@ -33,14 +33,14 @@ pub fn parse(text: &str, group: &str) -> Result<Positions, Failure> {
         }
         // `t,0,1,000` would pass for a line of group t.
         if *has_groups.get_or_insert(named.is_some()) != named.is_some() {
-            return Err(wrong("has another number of fields than the lines before"));
+            return Err(wrong("has a different number of fields than the previous lines"));
         }
         if named.is_some_and(|named| named != group) {
             continue;
         }
         let (tp, offset) = position(fields).ok_or_else(unreadable)?;
         if let Some(before) = positions.insert(tp.clone(), offset).filter(|before| *before != offset) {
-            return Err(wrong(&format!("names {tp} again, which an earlier line puts at {before}")));
+            return Err(wrong(&format!("conflicts with an earlier line that sets {tp} to offset {before}")));
         }
     }
     Ok(positions)
@@ -100,10 +100,10 @@ mod tests {
             ("t,3,7\nt,4", "line 2: 't,4' is not"),
             ("t,3,7\nt,4,8,checked", "line 2: 't,4,8,checked' is not"),
             ("t,3,7\nt,4,\"1,000\"", "line 2: 't,4,\"1,000\"' is not"),
-            ("t,3,7\nt,4,1,000", "line 2: 't,4,1,000' has another number of fields"),
+            ("t,3,7\nt,4,1,000", "line 2: 't,4,1,000' has a different number of fields"),
             ("t;3;1,2E+11", "line 1: 't;3;1,2E+11' is not"),
             ("topic,offset,partition\nt,7,3", "line 1: 'topic,offset,partition' is not"),
-            ("t,3,7\nt,3,8", "line 2: 't,3,8' names t-3 again, which an earlier line puts at 7"),
+            ("t,3,7\nt,3,8", "line 2: 't,3,8' conflicts with an earlier line that sets t-3 to offset 7"),
         ] {
             assert!(check(text, "g").starts_with(told), "{text}: {}", check(text, "g"));
         }

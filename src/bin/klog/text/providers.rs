@@ -61,18 +61,20 @@ impl Providers {
         let (path, key) = rest.split_once(':').unwrap_or(("", rest));
         Some(match (class.rsplit('.').next(), path) {
             (Some("EnvVarConfigProvider"), "") => variable_of(key),
-            (Some("EnvVarConfigProvider"), _) => Err(format!("the environment has no paths: write ${{{name}:VARIABLE}}")),
-            (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => Err(format!("it has no path: write ${{{name}:PATH:KEY}}")),
+            (Some("EnvVarConfigProvider"), _) => Err(format!("EnvVarConfigProvider takes no path: use ${{{name}:VARIABLE}}")),
+            (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => Err(format!("missing path: use ${{{name}:PATH:KEY}}")),
             (Some("FileConfigProvider"), _) => property(path, key),
             (Some("DirectoryConfigProvider"), _) => file_in(path, key),
-            (_, _) => Err("its class is none of EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider".to_owned()),
+            (_, _) => {
+                Err("unsupported provider class: expected EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider".to_owned())
+            }
         })
     }
 }
 
 fn variable_of(key: &str) -> Result<String, String> {
     // The error of the standard library shows a value that is not UTF-8.
-    std::env::var(key).map_err(|_| "the environment has no such variable, or it is not UTF-8".to_owned())
+    std::env::var(key).map_err(|_| "the environment variable is not set, or is not valid UTF-8".to_owned())
 }
 
 fn file_in(folder: &str, name: &str) -> Result<String, String> {
@@ -109,13 +111,13 @@ mod tests {
             ("<${d:AT:one}>", Ok("<s3cret>")),
             ("a=\"${e:U\" password=\"s3cret\" b=\"${e:B}\"", Err("${e:U}: ")),
             ("$ ${ ${e} ${unnamed:a:b} ${${f:AT/secrets:a}} ${e:", Ok("$ ${ ${e} ${unnamed:a:b} ${1} ${e:")),
-            ("${e:KLOG_NOT_SET}", Err("${e:KLOG_NOT_SET}: the environment has no such variable")),
-            ("${e:a:b}", Err("write ${e:VARIABLE}")),
-            ("${f:a}", Err("write ${f:PATH:KEY}")),
+            ("${e:KLOG_NOT_SET}", Err("${e:KLOG_NOT_SET}: the environment variable is not set")),
+            ("${e:a:b}", Err("use ${e:VARIABLE}")),
+            ("${f:a}", Err("use ${f:PATH:KEY}")),
             ("${f:AT/secrets:c}", Err("no such key")),
             ("${f:AT/none:a}", Err("No such file")),
             ("${d:AT:none}", Err("No such file")),
-            ("${vault:a:b}", Err("its class is none of")),
+            ("${vault:a:b}", Err("unsupported provider class")),
             ("${bare:a}", Err("config.providers.bare.class is not set")),
         ] {
             match (providers.resolved(&value.replace("AT/", &format!("{at}/")).replace(":AT:", &format!(":{at}:"))), expected) {

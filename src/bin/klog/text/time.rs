@@ -29,19 +29,19 @@ pub fn unknown_zone() -> Option<&'static str> {
     static SAID: LazyLock<Option<String>> = LazyLock::new(|| {
         let is_plain = |name: &str| ["", "UTC", "GMT"].contains(&name.trim_start_matches(':').trim_start_matches("Etc/"));
         let name = std::env::var("TZ").ok().filter(|name| !is_plain(name) && TimeZone::try_system().is_err())?;
-        Some(format!("TZ is '{name}', which is no zone known here (tzdata): a time needs its offset, as in 2026-01-31T12:00+01:00"))
+        Some(format!("unknown time zone '{name}' in TZ: install tzdata, or include a UTC offset as in 2026-01-31T12:00+01:00"))
     });
     SAID.as_deref()
 }
 
 /// What to say of text that [`parse_time`] does not take, behind that text.
 pub fn no_time() -> String {
-    unknown_zone().map_or_else(|| "is not a time".to_owned(), |why| format!("is not a time; {why}"))
+    unknown_zone().map_or_else(|| "is not a valid time".to_owned(), |why| format!("is not a valid time; {why}"))
 }
 
 /// The time of a record that is to be stored. Kafka's own producer refuses those before 1970, and so may its readers.
 pub fn check_timestamp(ms: i64) -> Result<i64, String> {
-    if ms < -1 { Err(format!("{ms} is not a timestamp: milliseconds since 1970, or -1 for none")) } else { Ok(ms) }
+    if ms < -1 { Err(format!("invalid timestamp {ms}: expected epoch milliseconds, or -1 for none")) } else { Ok(ms) }
 }
 
 fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {

@@ -68,12 +68,12 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let rate: u32 = number(matches, "rate")?.unwrap_or(500);
     let size = super::size(matches)?;
     if rounds == 0 || rate == 0 {
-        return Err(Failure::usage("there is nothing to measure without rounds and records").into());
+        return Err(Failure::usage("--rounds and --rate must be at least 1").into());
     }
     let typed = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::client_file::typed(matches).map(|_| "-F"));
     if let Some(flag) = typed.or(text(matches, "profile").map(|_| "--profile")) {
-        return Err(Failure::usage(format!("{flag}: only nodes of a local cluster can be killed"))
-            .hint("--name NAME says of which")
+        return Err(Failure::usage(format!("cannot use {flag}: only nodes of a local cluster can be killed"))
+            .hint("select a local cluster with --name NAME")
             .into());
     }
     let mut place = Place::open(matches, talk)?;
@@ -82,7 +82,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let deleted = place.session.wait(place.session.client.admin().delete_topics(std::slice::from_ref(&place.topic)));
         let deleted = deleted.map(|each| each.into_iter().try_for_each(|(_, outcome)| outcome));
         if let Ok(Err(error)) | Err(error) = deleted {
-            talk.warn(format!("topic {} is left behind: {error}", place.topic));
+            talk.warn(format!("cannot delete the benchmark topic '{}': {error}", place.topic));
         }
     }
     measured
@@ -104,9 +104,9 @@ impl Place {
         }
         let state = Cluster::peek(&home).map_err(failure)?;
         if state.living().len() < REPLICAS {
-            let message = format!("cluster '{}' has {} running nodes, and {REPLICAS} are needed", state.name, state.living().len());
+            let message = format!("cluster '{}' has {} running nodes, but {REPLICAS} are needed", state.name, state.living().len());
             return Err(Failure::failed("too_few_nodes", message)
-                .hint("klog cluster start NODE starts one that is down, klog cluster add adds one")
+                .hint("start a stopped node with 'klog cluster start NODE', or add one with 'klog cluster add'")
                 .into());
         }
         let session = Session::open_parallel(session::config_of_own(matches, talk, &state.brokers(), "the cluster")?)?;
@@ -149,14 +149,14 @@ impl Place {
         let (enough, told) = mpsc::channel();
         let killed = std::thread::scope(|scope| {
             let pusher = std::thread::Builder::new().spawn_scoped(scope, move || push(writer, rate, size, &told));
-            let pusher = pusher.context("starting the writing thread")?;
+            let pusher = pusher.context("cannot start the producer thread")?;
             let mut killed = Vec::new();
             let mut all = || -> anyhow::Result<()> {
                 for number in 1..=rounds {
                     let round = self.round(&written)?;
                     if !talk.json {
                         talk.line(format!(
-                            "round {number}: leader {} killed, writes stood still for {} ms; all replicas in sync {} ms after its restart",
+                            "round {number}: leader {} killed, writes stalled for {} ms; all replicas in sync {} ms after its restart",
                             round.leader,
                             round.paused.as_millis(),
                             round.whole_after.as_millis()
@@ -168,7 +168,7 @@ impl Place {
             };
             let outcome = all();
             drop(enough);
-            let pushed = pusher.join().unwrap_or_else(|_| Err(Failure::failed("failed", "the writing thread ended").into()));
+            let pushed = pusher.join().unwrap_or_else(|_| Err(Failure::failed("failed", "the producer thread panicked").into()));
             outcome.and(pushed).map(|()| killed)
         });
         self.session.wait(producer.close())?;
@@ -188,7 +188,7 @@ impl Place {
         self.change(async |cluster| cluster.kill(leader))?;
         // Whatever happens now, the node is started again.
         let moved =
-            self.until("another leader", |partition| partition.leader.is_some_and(|now| now != leader)).and_then(|()| self.flow(written));
+            self.until("a new leader", |partition| partition.leader.is_some_and(|now| now != leader)).and_then(|()| self.flow(written));
         let began = Instant::now();
         let program = program()?;
         self.change(async |cluster| cluster.start(&[leader], &program).await.map(drop))?;
@@ -222,7 +222,7 @@ impl Place {
         self.wait_for("acknowledged writes", |_| {
             let written = lock(written);
             match (written.times.last(), &written.reason) {
-                (None, Some(reason)) => Err(Failure::failed("failed", format!("no record is taken: {reason}")).into()),
+                (None, Some(reason)) => Err(Failure::failed("failed", format!("no record was acknowledged: {reason}")).into()),
                 (last, _) => Ok(last.is_some_and(|last| FLOW <= last.duration_since(since))),
             }
         })
@@ -232,7 +232,7 @@ impl Place {
         let began = Instant::now();
         while !holds(self)? {
             if SETTLE_MAX <= began.elapsed() {
-                let message = format!("waited {} s for {what}", SETTLE_MAX.as_secs());
+                let message = format!("timed out after {} s waiting for {what}", SETTLE_MAX.as_secs());
                 return Err(Failure::failed("timeout", message).into());
             }
             let stop = &mut self.stop;
@@ -260,7 +260,7 @@ impl Place {
         let began = Instant::now();
         while !ends.are_reached(&consumer) {
             if SETTLE_MAX <= began.elapsed() {
-                return Err(Failure::failed("timeout", "reading back what was written took too long").into());
+                return Err(Failure::failed("timeout", "timed out reading back the produced records").into());
             }
             match self.session.wait(consumer.poll(LOOK_EVERY))? {
                 Some(Event::Records(fetched)) => {
@@ -322,12 +322,13 @@ fn show(rounds: &[Round], written: &Written, seen: &[u64], talk: Talk) -> anyhow
     } else {
         let order = if in_order { "in order" } else { "NOT in order" };
         talk.line(format!(
-            "writes stood still for {median} ms (median), {longest} ms at most; {} acknowledged, {} refused, {lost} lost, {doubled} doubled, {order}",
+            "writes stalled for {median} ms (median), {longest} ms (max); {} acknowledged, {} failed, {lost} \
+             lost, {doubled} duplicated, {order}",
             written.acknowledged.len(),
             written.refused
         ))?;
         if let Some(reason) = &written.reason {
-            talk.warn(format!("refused: {reason}"));
+            talk.warn(format!("first produce error: {reason}"));
         }
     }
     let well = lost == 0 && doubled == 0 && in_order && written.refused == 0;

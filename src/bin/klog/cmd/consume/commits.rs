@@ -152,7 +152,7 @@ impl Commits {
             return Err(error);
         }
         self.was_put_out |= matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
-        self.talk.explain(format!("not committed: {error}"));
+        self.talk.explain(format!("offset commit failed: {error}"));
         Ok(Some(error).filter(|_| refusal == Refusal::ForNow))
     }
 }

@@ -217,7 +217,7 @@ impl Handed {
         match self.waiting_len() {
             0 => Ok(()),
             _ => {
-                Err(on_stdout(io::Error::new(io::ErrorKind::TimedOut, "its reader was not waited for, and the last record may be cut off")))
+                Err(on_stdout(io::Error::new(io::ErrorKind::TimedOut, "stopped waiting for the reader; the last record may be truncated")))
             }
         }
     }

@@ -142,7 +142,7 @@ impl Reading<'_> {
                 // One that is gone again is no failure.
                 continue;
             }
-            self.talk.explain(format!("{tp} is new"));
+            self.talk.explain(format!("found new partition {tp}"));
             plan.add(tp);
         }
     }
@@ -206,8 +206,8 @@ fn silences<'a>(cluster: &Cluster, silent: impl Iterator<Item = (&'a TopicPartit
     let line = |((leader, why), tps): ((Option<BrokerId>, String), Vec<String>)| {
         let (tps, broker) = (tps.join(", "), leader.and_then(|leader| cluster.brokers.get(&leader)));
         match broker {
-            Some(broker) => format!("broker {} at {} gives nothing{why}: records of {tps} come when it does", broker.id, broker.address),
-            None => format!("no leader at the moment: records of {tps} come when there is one"),
+            Some(broker) => format!("cannot fetch {tps} from broker {} at {}{why}; retrying", broker.id, broker.address),
+            None => format!("no leader for {tps}; waiting for one"),
         }
     };
     by_leader.into_iter().map(line).collect()
@@ -253,13 +253,10 @@ mod tests {
             ..Cluster::default()
         };
         let tps: Vec<TopicPartition> = (0..3).map(tp).collect();
-        let told = [
-            "no leader at the moment: records of t-2 come when there is one",
-            "broker 7 at h:1 gives nothing: records of t-0, t-1 come when it does",
-        ];
+        let told = ["no leader for t-2; waiting for one", "cannot fetch t-0, t-1 from broker 7 at h:1; retrying"];
         assert_eq!(silences(&cluster, tps.iter().map(|tp| (tp, None))), told);
         let refused =
             silences(&cluster, [(&tps[0], Some(ClientError::broker("t-0", klog::client::ErrorCode::KafkaStorageError, None)))].into_iter());
-        assert_eq!(refused, ["broker 7 at h:1 gives nothing (KAFKA_STORAGE_ERROR): records of t-0 come when it does"]);
+        assert_eq!(refused, ["cannot fetch t-0 from broker 7 at h:1 (KAFKA_STORAGE_ERROR); retrying"]);
     }
 }

@@ -49,7 +49,7 @@ impl Reading<'_> {
             loop {
                 match self.consumer.committed(tps).await {
                     Err(error) if error.is_retriable() && began.elapsed() < patience => {
-                        self.talk.explain(format!("positions are not known yet: {error}"))
+                        self.talk.explain(format!("cannot fetch the committed offsets yet: {error}"))
                     }
                     asked => return asked,
                 }
@@ -58,7 +58,7 @@ impl Reading<'_> {
         if let Ok(committed) = tokio::time::timeout(TOLD_AFTER, &mut asked).await {
             return committed;
         }
-        self.talk.note("the group has not told its positions yet: a transaction that is open may hold them (klog txn list)");
+        self.talk.note("waiting for the group's committed offsets: an open transaction may be blocking them (see 'klog txn list')");
         asked.await
     }
 
@@ -90,8 +90,10 @@ impl Reading<'_> {
             let position = match committed.get(tp) {
                 Some(committed) => {
                     if let Some(group) = unheeded.take() {
-                        let how = format!("klog group reset {} --to WHERE moves it", word(&group));
-                        self.talk.note(format!("group {group} goes on where it was, -o counts where it committed nothing: {how}"));
+                        let how = format!("to reset them, run: klog group reset {} --to WHERE", word(&group));
+                        self.talk.note(format!(
+                            "resuming group '{group}' from its committed offsets (-o applies only to partitions without one); {how}"
+                        ));
                     }
                     self.commits.learn(tp, committed.offset);
                     Position::resumed(committed.offset, committed.epoch)
@@ -187,19 +189,21 @@ impl Reading<'_> {
         let until = Instant::now() + LAST_COMMIT_MAX;
         // Before the positions: what is taken in between is told of needlessly, and not the other way round.
         if self.in_group && self.out.is_untaken() {
-            self.talk.warn("what the reader has not taken yet is not committed, and will come again");
+            self.talk.warn("records not yet read from stdout are not committed and will be redelivered");
         }
         let positions = self.positions();
         while let Some(error) = self.commits.settle(&self.consumer, positions.clone()).await? {
             if until < Instant::now() {
                 let failure =
-                    exit::of_client(&error, format!("what was printed last is not known to be committed, and may come again: {error}"));
+                    exit::of_client(&error, format!("the final offset commit was not confirmed, so records may be redelivered: {error}"));
                 return Err(Failure { code: "not_committed", ..failure }.into());
             }
             tokio::time::sleep(POLL).await;
         }
         if 0 < self.printer.printed && self.commits.lacks(&positions) {
-            self.talk.warn("the last commit was not taken, for we are out of the group or the topic is gone: records may come again");
+            self.talk.warn(
+                "the final offset commit was rejected (no longer a group member, or the topic was deleted); records may be redelivered",
+            );
         } else if self.commits.take_put_out() {
             self.tell_put_out();
         }
@@ -208,9 +212,8 @@ impl Reading<'_> {
 
     pub(super) fn tell_put_out(&mut self) {
         self.commits.take_put_out();
-        let why =
-            "the group has put us out, as it does after session.timeout.ms of silence, or max.poll.interval.ms of waiting for the reader";
-        self.talk.warn(format!("{why}: what was printed since the last commit may come again"));
+        let why = "removed from the group (no heartbeat for session.timeout.ms, or stdout blocked for max.poll.interval.ms)";
+        self.talk.warn(format!("{why}: records printed since the last commit may be redelivered"));
     }
 }
 
@@ -221,7 +224,7 @@ pub(super) async fn tell_deleted(client: Client, taken: BTreeSet<TopicPartition>
     for topic in &topics {
         // One that we may not see any more is missing there, too.
         if !cluster.topics.contains_key(topic) && matches!(client.topic_now(topic, false).await, Err(ClientError::UnknownTopic { .. })) {
-            talk.warn(format!("{topic} was deleted: it is read again when it is made again"));
+            talk.warn(format!("topic '{topic}' was deleted; reading will resume if it is recreated"));
         }
     }
 }

@@ -48,7 +48,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// When a person begins to wonder why nothing comes.
 const TOLD_AFTER: Duration = Duration::from_secs(5);
 /// Why a group may take long to let a member in.
-const WAITS_FOR_ANOTHER: &str = "it may wait for a member that is gone (klog group describe)";
+const WAITS_FOR_ANOTHER: &str = "the rebalance may be waiting for a dead member (see 'klog group describe')";
 
 /// Reads until there is a reason to stop.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -62,7 +62,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         target.client.set(key, value)?;
     }
     if options.group.is_none() && target.client.consumer.group_id.is_some() {
-        return Err(Failure::usage("group.id makes no member of a group").hint("-g GROUP does").into());
+        return Err(Failure::usage("cannot join a group through the group.id property").hint("use -g GROUP").into());
     }
     let session = Session::open_parallel(target)?;
     let wanted = wanted(&options)?;
@@ -138,7 +138,7 @@ fn topics(session: &Session, options: &Options, wanted: &Wanted, talk: Talk) -> 
     let found: Vec<TopicName> = wanted.of(&cluster).into_iter().map(|topic| topic.name.clone()).collect();
     if found.is_empty() && options.group.is_none() {
         let failure = Failure::failed("unknown_topic", format!("no topic matches '{}'", options.topics.join("', '")));
-        return Err(failure.hint("klog topic list shows what there is").into());
+        return Err(failure.hint("see 'klog topic list'").into());
     }
     let named: Vec<&str> = options.topics.iter().map(String::as_str).collect();
     topic::tell_unfound(&cluster, &patterns(&named)?, options.range.to.is_none(), talk)?;
@@ -152,7 +152,7 @@ fn partitions(session: &Session, options: &Options, topics: &[TopicName]) -> any
     if let Some(wanted) = &options.partitions {
         tps.retain(|tp| wanted.contains(&tp.partition.get()));
         if tps.is_empty() {
-            let message = format!("no topic that matches '{}' has such a partition", options.topics.join("', '"));
+            let message = format!("no topic matching '{}' has any of the requested partitions", options.topics.join("', '"));
             return Err(Failure::failed("unknown_partition", message).into());
         }
     }
@@ -172,7 +172,7 @@ fn tell_leaderless(session: &Session, topics: &[TopicName], options: &Options, t
     for topic in topics.iter().filter_map(|name| cluster.topics.get(name)) {
         for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none() && wanted(partition.index.get())) {
             let tp = topic.tp(partition);
-            talk.warn(format!("{tp} has no leader at the moment: it is read when it has one"));
+            talk.warn(format!("{tp} has no leader; waiting for one"));
             told.insert(tp);
         }
     }
@@ -181,7 +181,7 @@ fn tell_leaderless(session: &Session, topics: &[TopicName], options: &Options, t
 
 /// A signal came: reading ends where it is.
 #[derive(Debug, thiserror::Error)]
-#[error("a signal came")]
+#[error("interrupted")]
 struct Stopped;
 
 enum Ended {
@@ -257,9 +257,7 @@ impl Reading<'_> {
                     cut_off = unreachable.is_some();
                     // One that is back may be out of reach for another reason, such as its certificate.
                     match unreachable.filter(|_| !plan.has_end()) {
-                        Some(error) if reasons_told.insert(error.to_string()) => {
-                            self.talk.warn(format!("{error}; records come when one is back"))
-                        }
+                        Some(error) if reasons_told.insert(error.to_string()) => self.talk.warn(format!("{error}; waiting for a broker")),
                         Some(_) => (),
                         None => reasons_told.clear(),
                     }
@@ -289,7 +287,7 @@ impl Reading<'_> {
             if !self.is_outside(plan) {
                 outside_since = Instant::now();
             } else if let Some(error) = self.kept_out(plan) {
-                return Err(anyhow::Error::from(error).context("joining the group"));
+                return Err(anyhow::Error::from(error).context("cannot join the group"));
             } else if !cut_off && outside_since.elapsed() < self.consumer.client().config().api_timeout {
                 // Nothing can come before the group has given us something, so that is not what --timeout is for. By default this
                 // outlasts the session of a member that has died (45 s).
@@ -298,7 +296,7 @@ impl Reading<'_> {
                     outside_told = true;
                     let why = self.consumer.group_trouble().map(|(_, error)| error.to_string());
                     let why = why.as_deref().unwrap_or(WAITS_FOR_ANOTHER);
-                    self.talk.note(format!("the group has given us nothing yet: {why}"));
+                    self.talk.note(format!("waiting for a partition assignment: {why}"));
                 }
             }
             // Who follows would take what is held for all that there is.
@@ -326,7 +324,7 @@ impl Reading<'_> {
     /// Whoever wanted all up to an end must not take what came before a signal for that.
     fn stopped(&self, wants_all: bool) -> anyhow::Result<Ended> {
         let came = count_of(self.printer.printed, "record");
-        if wants_all { Err(Failure::interrupted(format!("a signal came before the end, after {came}")).into()) } else { Ok(self.outcome()) }
+        if wants_all { Err(Failure::interrupted(format!("interrupted before the end, after {came}")).into()) } else { Ok(self.outcome()) }
     }
 
     fn outcome(&self) -> Ended {
@@ -367,7 +365,7 @@ impl Reading<'_> {
                     self.tell_put_out();
                 } else if let Some(error) = refusal.filter(|_| 0 < self.printer.printed) {
                     self.talk
-                        .warn(format!("what was printed before a rebalance is not known to be committed, and may come again: {error}"));
+                        .warn(format!("the offset commit before a rebalance was not confirmed, so records may be redelivered: {error}"));
                 }
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
@@ -418,7 +416,7 @@ impl Reading<'_> {
         for tp in partitions {
             let id = self.consumer.topic_id(tp);
             if self.told_remade.insert(tp.topic.clone(), id) != Some(id) {
-                self.talk.note(format!("{} was deleted and made again: it is read from its start", tp.topic));
+                self.talk.note(format!("topic '{}' was deleted and recreated; reading it from the beginning", tp.topic));
             }
         }
     }
@@ -445,20 +443,20 @@ impl Reading<'_> {
     /// Whoever follows has what there was. Whoever wanted so many records, or all up to an end, must not take a part for that.
     fn timed_out(&self, options: &Options, plan: &Plan, last_fetched: Instant) -> anyhow::Result<Ended> {
         if self.is_outside(plan) {
-            let untold = Failure::failed("timeout", "the group has not told us our share in time (--timeout)").hint(WAITS_FOR_ANOTHER);
-            let trouble = self.consumer.group_trouble().map(|(_, error)| anyhow::Error::from(error).context("joining the group"));
+            let untold = Failure::failed("timeout", "timed out waiting for a partition assignment (--timeout)").hint(WAITS_FOR_ANOTHER);
+            let trouble = self.consumer.group_trouble().map(|(_, error)| anyhow::Error::from(error).context("cannot join the group"));
             return Err(trouble.unwrap_or_else(|| untold.into()));
         }
         let printed = self.printer.printed;
         let message = match options.count {
-            Some(count) => format!("only {printed} of {count} records came in time (--timeout)"),
-            None if plan.has_end() => format!("the end did not come in time (--timeout), after {}", count_of(printed, "record")),
+            Some(count) => format!("timed out after {printed} of {count} records (--timeout)"),
+            None if plan.has_end() => format!("timed out before the end (--timeout), after {}", count_of(printed, "record")),
             None => {
                 let has_more = |tp: &&TopicPartition| self.consumer.position(tp).is_some_and(|at| Some(at) < self.consumer.end_heard(tp));
                 // A quota's pause is silence too. Records that a filter leaves out are not, and may be under way just now.
                 let is_silent = options.timeout.is_some_and(|timeout| timeout / 2 <= last_fetched.elapsed());
                 if let Some(tp) = self.consumer.assignment().iter().find(has_more).filter(|_| is_silent) {
-                    self.talk.warn(format!("{tp} has more records, which did not come in time (--timeout)"));
+                    self.talk.warn(format!("{tp} has more records, but fetching them timed out (--timeout)"));
                 }
                 return Ok(self.outcome());
             }
@@ -473,7 +471,7 @@ impl Reading<'_> {
         let committed = self.commit_last().await;
         // Who has failed at a commit has heard of the coordinator already.
         if let (Err(error), Ok(_), Ok(())) = (self.consumer.close().await, &ended, &committed) {
-            self.talk.warn(format!("the group may not know that we leave, and may wait for us until session.timeout.ms is over: {error}"));
+            self.talk.warn(format!("cannot leave the group, which may wait for this member until session.timeout.ms expires: {error}"));
         }
         self.talk.explain(count_of(self.printer.printed, "record"));
         match ended.and_then(|ended| flushed.map(|()| ended)) {

@@ -61,7 +61,7 @@ impl Options {
             }
         }
         if topics.is_empty() {
-            return Err(Failure::usage("no topic was given").hint("klog consume TOPIC").into());
+            return Err(Failure::usage("no topic was given").hint("usage: klog consume TOPIC").into());
         }
         let group = text(matches, "group").map(str::to_owned);
         let mut range = match text(matches, "offset") {
@@ -69,24 +69,26 @@ impl Options {
             None => Range { from: None, to: None },
         };
         if group.is_none() && range.from == Some(Edge::Stored) {
-            return Err(Failure::usage("only a group has stored positions").hint("-g GROUP names it").into());
+            return Err(Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP").into());
         }
         if let Some(Edge::Time(to)) = range.to
             && now_ms() < to
             && !matches.get_flag("exit")
         {
-            return Err(Failure::usage("the end of the range lies in the future").hint("-e reads as much of it as there is").into());
+            return Err(Failure::usage("the end of the range is in the future")
+                .hint("add -e to read up to the current end of the log")
+                .into());
         }
         if matches.get_flag("exit") && range.to.is_none() {
             range.to = Some(Edge::End);
         }
         let partitions = partitions(matches, "partitions")?;
         if group.is_some() && partitions.is_some() {
-            return Err(Failure::usage("the members of a group share all partitions: -p and -g do not go together").into());
+            return Err(Failure::usage("cannot use -p with -g: the group assigns the partitions").into());
         }
         for flag in ["instance-id", "protocol"] {
             if group.is_none() && text(matches, flag).is_some() {
-                return Err(Failure::usage(format!("--{flag} is for members of a group")).hint("-g GROUP names it").into());
+                return Err(Failure::usage(format!("--{flag} requires a consumer group")).hint("set one with -g GROUP").into());
             }
         }
         let count: Option<u64> = number(matches, "count")?;
@@ -116,13 +118,12 @@ const TAIL_MAX: usize = 1_000_000;
 fn tail(matches: &ArgMatches) -> Result<Option<usize>, Failure> {
     let Some(tail) = number::<usize>(matches, "tail")? else { return Ok(None) };
     if TAIL_MAX < tail {
-        return Err(
-            Failure::usage(format!("--tail holds the records in memory: {TAIL_MAX} at most")).hint("-o -N reads more of each partition")
-        );
+        return Err(Failure::usage(format!("--tail is limited to {TAIL_MAX} records because it buffers them in memory"))
+            .hint("use -o -N to read the last N offsets of each partition"));
     }
     for (flag, short) in [("offset", "-o"), ("group", "-g")] {
         if matches.contains_id(flag) {
-            return Err(Failure::usage(format!("--tail and {short} both say where reading begins")));
+            return Err(Failure::usage(format!("cannot use --tail with {short}: both set the start offset")));
         }
     }
     Ok(Some(tail))
@@ -133,17 +134,17 @@ fn look(matches: &ArgMatches, json: bool) -> Result<Look, Failure> {
     let lines = json || matches.get_flag("json-lines");
     let lines_by = if matches.get_flag("json-lines") { "-J" } else { "--json" };
     if lines && text(matches, "format").is_some() {
-        return Err(Failure::usage(format!("-f and {lines_by} both say how records are written")));
+        return Err(Failure::usage(format!("cannot use -f with {lines_by}: both set the output format")));
     }
     for (flag, short) in [("key-delimiter", "-K"), ("delimiter", "-D")] {
         if matches.contains_id(flag) && (lines || text(matches, "format").is_some()) {
             let other = if lines { lines_by } else { "-f" };
-            return Err(Failure::usage(format!("{short} is for plain lines, and {other} says all of how records are written")));
+            return Err(Failure::usage(format!("cannot use {short} with {other}: {short} applies only to plain output")));
         }
     }
     let value_is_json = text(matches, "value") == Some("json");
     if value_is_json && !lines {
-        return Err(Failure::usage("--value json is for JSON lines").hint("-J writes them"));
+        return Err(Failure::usage("--value json requires JSON output").hint("add -J"));
     }
     if lines {
         return Ok(Look::Json { value_is_json });

@@ -180,7 +180,7 @@ impl Reading<'_> {
                 }
                 if !open.is_empty() && options.timeout.is_some_and(|timeout| timeout <= last_news.elapsed()) {
                     // Which records are the last is not known before all of them are there.
-                    return Err(Failure::failed("timeout", "the last records did not come in time (--timeout)").into());
+                    return Err(Failure::failed("timeout", "timed out fetching the last records (--timeout)").into());
                 }
             }
         }

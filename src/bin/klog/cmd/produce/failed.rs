@@ -55,7 +55,7 @@ impl FailedFile {
         let file = File::options().write(true).create(true).truncate(old.is_none()).open(path)?;
         let opened = file.metadata()?;
         if old.as_ref().is_some_and(|(found, _)| (found.dev(), found.ino()) != (opened.dev(), opened.ino())) {
-            return Err(io::Error::other("another file has taken its place just now"));
+            return Err(io::Error::other("the file was replaced while it was being opened"));
         }
         let (is_old, path) = (old.is_some(), old.as_ref().map_or(path, |(_, behind)| behind));
         // No more at a time than a pipe takes whole: it may be stdout.

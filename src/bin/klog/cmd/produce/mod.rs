@@ -52,7 +52,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         target.client.set(key, value)?;
     }
     if options.report.is_some() && target.client.producer.acks == Acks::None {
-        return Err(Failure::usage("without acks no broker says where records are").hint("--report needs --acks 1 or all").into());
+        return Err(Failure::usage("brokers do not return offsets with acks=0").hint("--report needs --acks 1 or all").into());
     }
     let session = Session::open_parallel(target)?;
     let onlooker = (options.tee.is_some() || options.report.is_some()).then(|| Onlooker::start(talk)).transpose()?;
@@ -69,7 +69,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Whatever went wrong with the input: what was read before is stored.
     let done = sink.close().and(done);
     if fed.is_cut && options.txn.is_none() {
-        let message = format!("a signal came before the end of the input: nothing after record {} is stored", fed.records);
+        let message = format!("interrupted before the end of the input: nothing after record {} was stored", fed.records);
         outcome.miss(Failure::interrupted(message));
     }
     // What is kept is written out, whatever went wrong before.
@@ -78,7 +78,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Who hears of a failure must hear too that records are stored, or would store them again.
     match done {
         Err(error) if options.txn.is_none() && 0 < outcome.stored() => {
-            outcome.miss(exit::explain(&error.context(format!("nothing from record {} on is stored", fed.records))));
+            outcome.miss(exit::explain(&error.context(format!("record {} and later records were not stored", fed.records))));
         }
         done => done?,
     }
@@ -109,7 +109,7 @@ fn sum_up(outcome: &Outcome, bytes_len: u64, seconds: f64, transactions: Option<
             Some(transactions) => format!(", committed in {transactions} transactions"),
         };
         let some = |count: u64, fate: &str| if count == 0 { String::new() } else { format!(", {count} {fate}") };
-        let lost = some(failed.saturating_sub(unsure), "not stored") + &some(unsure, "not acknowledged (they may be stored)");
+        let lost = some(failed.saturating_sub(unsure), "not stored") + &some(unsure, "not acknowledged (may have been stored)");
         talk.note(format!(
             "{}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
             count_of(stored, "record"),
@@ -140,11 +140,13 @@ async fn tell_waiting(client: Client, setback: Arc<Setback>, outcome: Outcome, t
         let text = match (reached, cut_off, setback.now()) {
             // It may all be over by now.
             _ if !moves && outcome.waits_after() != waits => continue,
-            (Err(error @ ClientError::NoBroker { .. }), ..) => format!("{error}; records wait {seconds} s for one (delivery.timeout.ms)"),
-            (_, Some(failure), _) => format!("{failure}; its records are tried again for {seconds} s (delivery.timeout.ms)"),
+            (Err(error @ ClientError::NoBroker { .. }), ..) => {
+                format!("{error}; waiting up to {seconds} s for a broker (delivery.timeout.ms)")
+            }
+            (_, Some(failure), _) => format!("{failure}; retrying the affected records for up to {seconds} s (delivery.timeout.ms)"),
             // A partition that changes its leader refuses, too, for a moment.
             (_, None, Some(failure)) if REFUSED_LOOKS <= still => {
-                format!("{failure}; records are tried again for {seconds} s (delivery.timeout.ms)")
+                format!("{failure}; retrying for up to {seconds} s (delivery.timeout.ms)")
             }
             _ => continue,
         };
@@ -228,7 +230,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
         sink.catch_up(source.stop());
         let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
             Ok(filled) => filled,
-            Err(error) => return Ok(Some(anyhow::Error::from(error).context("reading the input"))),
+            Err(error) => return Ok(Some(anyhow::Error::from(error).context("cannot read the input"))),
         };
         sink.check()?;
         let at_end = filled == Filled::End;
@@ -241,7 +243,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
             match shape.step(&bytes[taken..], at_end) {
                 Ok(Step::Record(_, consumed)) if source.is_cut_within(read + taken as u64, consumed) => {
                     fed.records += 1;
-                    let reason = format!("a terminal cuts lines at {} bytes; a pipe or -l FILE does not", source::TYPED_BYTES_MAX);
+                    let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", source::TYPED_BYTES_MAX);
                     sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
                     taken += consumed;
                 }
@@ -259,7 +261,8 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                     fed.records += 1;
                     let Some(consumed) = consumed else {
                         fed.bytes += taken as u64;
-                        let message = format!("record {}: {reason}; nothing after it was read, for its end is not known", fed.records);
+                        let message =
+                            format!("record {}: {reason}; stopped reading because the start of the next record is unknown", fed.records);
                         return Ok(Some(Failure::failed("bad_input", message).into()));
                     };
                     sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
@@ -289,7 +292,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 fed.records += 1;
                 let failure = endless(fed.records, source.bytes().len(), sink.record_bytes_max());
                 return Ok(Some(
-                    if matches!(shape, Shape::Delimited(_)) { failure.hint("-D names what ends a record") } else { failure }.into(),
+                    if matches!(shape, Shape::Delimited(_)) { failure.hint("set the record delimiter with -D") } else { failure }.into(),
                 ));
             }
             Filled::More => {}
@@ -301,7 +304,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 let left = source.bytes().len();
                 // Where it is cut already, whole records were left, too.
                 if 0 < left && !fed.is_cut {
-                    talk.note(format!("{left} bytes of an unfinished record were left out"));
+                    talk.note(format!("discarded {left} bytes of an incomplete record"));
                 }
                 fed.is_cut |= 0 < left || matches!(shape, Shape::Whole) || source.has_more();
                 break;
@@ -320,7 +323,6 @@ fn input_bytes_max(record_bytes_max: usize) -> usize {
 
 fn endless(number: u64, bytes_len: usize, record_bytes_max: usize) -> Failure {
     let (read, most) = (size_of(bytes_len as u64), size_of(record_bytes_max as u64));
-    let message =
-        format!("record {number}: no end after {read}, and a record may have {most} (max.request.size); nothing after it was read");
+    let message = format!("record {number}: still incomplete after {read}, but the limit is {most} (max.request.size); stopped reading");
     Failure::failed("bad_input", message)
 }

@@ -89,7 +89,7 @@ impl Shared {
             std::mem::swap(&mut bytes, &mut self.once(|backlog| !backlog.bytes.is_empty()).bytes);
             let written = stdout.as_mut().map_or(Ok(()), |stdout| write_lines(stdout, &bytes));
             stdout = stdout.filter(|_| written.is_ok());
-            let told = shown(written).inspect_err(|error| talk.warn(format!("{error}; records are stored all the same")));
+            let told = shown(written).inspect_err(|error| talk.warn(format!("{error}; continuing to produce")));
             let mut backlog = self.backlog();
             backlog.has_failed |= told.is_err();
             backlog.bytes_len -= bytes.len();

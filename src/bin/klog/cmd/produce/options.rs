@@ -89,39 +89,43 @@ impl Options {
         let delimiter = text(matches, "delimiter").map(unescape).transpose()?.unwrap_or_else(|| b"\n".to_vec());
         let shape = shape(matches, &delimiter)?;
         if topic.is_none() && !matches!(shape, Shape::JsonLines | Shape::Format(_)) {
-            return Err(Failure::usage("no topic was given").hint("klog produce TOPIC").into());
+            return Err(Failure::usage("no topic was given").hint("usage: klog produce TOPIC").into());
         }
         let report = text(matches, "report").map(|format| Format::parse(format, b"")).transpose()?;
         if report.as_ref().is_some_and(Format::needs_record) {
-            return Err(Failure::usage("--report shows where records are, not what they hold").hint("%t %p %o %i %T %d").into());
+            return Err(Failure::usage("--report can print only record metadata, not contents")
+                .hint("the supported placeholders are %t %p %o %i %T %d")
+                .into());
         }
         let tee = matches.get_flag("tee").then_some(delimiter);
         if tee.is_some() && report.is_some() {
-            return Err(Failure::usage("-T and --report both write to stdout").into());
+            return Err(Failure::usage("cannot use -T with --report: both write to stdout").into());
         }
         if json && (tee.is_some() || report.is_some()) {
             let flag = if tee.is_some() { "-T" } else { "--report" };
-            return Err(Failure::usage(format!("--json writes one object to stdout, and {flag} writes there, too")).into());
+            return Err(Failure::usage(format!("cannot use --json with {flag}: both write to stdout")).into());
         }
         let time = |text: &str| match parse_time(text, now_ms()) {
             None => Err(Failure::usage(format!("'{text}' {}", no_time()))),
-            Some(..-1) => Err(Failure::usage(format!("--timestamp {text}: no record is from before 1970"))),
+            Some(..-1) => Err(Failure::usage(format!("invalid --timestamp '{text}': must not be before 1970"))),
             Some(ms) => Ok(WallMs(ms)),
         };
-        let index = |number: i32| PartitionIndex::new(number).ok_or_else(|| Failure::usage(format!("-p {number}: partitions begin at 0")));
+        let index = |number: i32| {
+            PartitionIndex::new(number).ok_or_else(|| Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0")))
+        };
         let rate: Option<u32> = number(matches, "rate")?;
         if rate == Some(0) {
-            return Err(Failure::usage("--rate 0 would store nothing").into());
+            return Err(Failure::usage("--rate must be at least 1").into());
         }
         let input = input(matches)?;
         let failed = text(matches, "failed").map(PathBuf::from);
         if let Some(failed) = failed.as_ref().filter(|failed| input.reads(fs::metadata(failed))) {
-            let message = format!("--failed {}: that is the input, and would be emptied before it is read", failed.display());
-            return Err(Failure::usage(message).hint("name another file").into());
+            let message = format!("--failed {}: this file is also the input, and would be truncated before it is read", failed.display());
+            return Err(Failure::usage(message).hint("choose another file").into());
         }
         if (tee.is_some() || report.is_some()) && input.reads(output::behind(&io::stdout())) {
             let flag = if tee.is_some() { "-T" } else { "--report" };
-            let message = format!("{flag} writes to stdout, which is the input: it would be read again, without an end");
+            let message = format!("{flag} writes to stdout, which is also the input file: this would loop forever");
             return Err(Failure::usage(message).hint("write to another file").into());
         }
         Ok(Options {
@@ -149,15 +153,15 @@ fn txn(matches: &ArgMatches) -> Result<Option<Txn>, Failure> {
     let every: Option<u64> = number(matches, "txn-every")?;
     let Some(id) = transactional_id(matches)? else {
         return match every {
-            Some(_) => Err(Failure::usage("--txn-every needs a transactional id").hint("--txn ID gives it")),
+            Some(_) => Err(Failure::usage("--txn-every needs a transactional id").hint("set one with --txn ID")),
             None => Ok(None),
         };
     };
     if every == Some(0) {
-        return Err(Failure::usage("--txn-every 0 would commit nothing"));
+        return Err(Failure::usage("--txn-every must be at least 1"));
     }
     if text(matches, "failed").is_some() {
-        let failure = Failure::usage("a transaction is stored whole or not at all: --txn leaves nothing for --failed");
+        let failure = Failure::usage("cannot use --failed with --txn: a transaction stores all of its records or none");
         return Err(failure);
     }
     if text(matches, "acks").is_some_and(|acks| acks != "all") {
@@ -176,12 +180,12 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Shape, Failure> {
     ];
     let given: Vec<&str> = given.into_iter().filter(|(_, given)| *given).map(|(flag, _)| flag).collect();
     if let [first, second, ..] = given[..] {
-        return Err(Failure::usage(format!("{first} and {second} both say what the input looks like")));
+        return Err(Failure::usage(format!("cannot use {first} with {second}: both set the input format")));
     }
     if let ([flag], true) = (&given[..], matches.contains_id("delimiter") && !matches.get_flag("tee"))
         && *flag != "-K"
     {
-        return Err(Failure::usage(format!("-D ends records that are lines, and with {flag} they are none")));
+        return Err(Failure::usage(format!("cannot use -D with {flag}: -D applies only to delimited input")));
     }
     if matches.get_flag("json-lines") {
         return Ok(Shape::JsonLines);
@@ -192,7 +196,7 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Shape, Failure> {
     if whole {
         return Ok(Shape::Whole);
     }
-    let empty = || Failure::usage("a delimiter has at least one byte");
+    let empty = || Failure::usage("the delimiter must not be empty");
     let key = text(matches, "key-delimiter").map(unescape).transpose()?;
     let key = key.map(|key| Delimiter::new(&key).ok_or_else(empty)).transpose()?;
     Ok(Shape::Delimited(Delimited { record: Delimiter::new(delimiter).ok_or_else(empty)?, key }))
@@ -201,9 +205,9 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Shape, Failure> {
 fn input(matches: &ArgMatches) -> Result<Input, Failure> {
     let files = |name| texts(matches, name).into_iter().map(PathBuf::from).collect::<Vec<_>>();
     match (matches.contains_id("lines"), matches.contains_id("whole")) {
-        (true, true) => Err(Failure::usage("-l and --whole both name the files")),
+        (true, true) => Err(Failure::usage("cannot use -l with --whole: both specify input files")),
         (true, false) => match files("lines") {
-            files if files.is_empty() => Err(Failure::usage("-l names no file")),
+            files if files.is_empty() => Err(Failure::usage("-l needs at least one file")),
             files => Ok(Input::Files(files)),
         },
         (false, true) => match files("whole") {
@@ -223,7 +227,7 @@ fn header(text: &str) -> (Vec<u8>, Option<Vec<u8>>) {
 }
 
 fn create(text: &str) -> Result<Create, Failure> {
-    let refused = || Failure::usage(format!("--create={text}: not P or P:RF"));
+    let refused = || Failure::usage(format!("invalid --create '{text}': expected PARTITIONS or PARTITIONS:REPLICATION_FACTOR"));
     if text.is_empty() {
         return Ok(Create::default());
     }

@@ -112,7 +112,7 @@ impl Outcome {
                 // What a transaction has written goes with it.
                 let is_unsure = delivery.may_be_stored() && state.transaction.is_none();
                 state.unsure += if is_unsure { delivery.records_count() } else { 0 };
-                let failure = exit::of_client(error, format!("{error}{}", if is_unsure { "; it may be stored all the same" } else { "" }));
+                let failure = exit::of_client(error, format!("{error}{}", if is_unsure { "; it may still have been stored" } else { "" }));
                 let mut first = None;
                 let TopicPartition { topic, partition } = delivery.tp();
                 delivery.failed(|tag, record| {
@@ -218,8 +218,8 @@ impl Outcome {
     /// Closes that file. That it lacks records is a failure also where it is a pipe that nobody reads.
     pub fn finish(&self, came: Came) -> Result<(), Failure> {
         let Some(file) = self.state().file.take() else { return Ok(()) };
-        if let Some(aside) = file.finish(came).map_err(|error| Failure::failed("io", format!("writing --failed: {error}")))? {
-            self.talk.note(format!("what the file of --failed had before stays as {}: it may have been this run's input", aside.display()));
+        if let Some(aside) = file.finish(came).map_err(|error| Failure::failed("io", format!("cannot write the --failed file: {error}")))? {
+            self.talk.note(format!("kept the previous --failed file as {}: it may have been this run's input", aside.display()));
         }
         Ok(())
     }
@@ -295,7 +295,7 @@ impl State {
             ..TOLD_MAX => talk.warn(text),
             TOLD_MAX => {
                 talk.warn(text);
-                talk.warn("further ones are only counted; --failed FILE keeps them");
+                talk.warn("further errors are counted but not shown; use --failed FILE to save the records");
             }
             _ => {}
         }

@@ -32,11 +32,11 @@ const YOUNG_MS: i64 = 60_000;
 
 /// Why brokers refuse the records and the commit of a transaction that is no more.
 const ENDED_BY_OTHERS: &str =
-    "it was ended by somebody else, or by the brokers because its time was over: -X transaction.timeout.ms=MS allows more";
+    "the transaction was ended by another client, or timed out; increase the timeout with -X transaction.timeout.ms=MS";
 
 /// What to do where the input comes from a topic with more partitions.
-const FEWER_PARTITIONS: &str = "the input names its partitions: --partitioner murmur2 chooses them anew, klog topic grow adds some, and \
-                                --create=N makes a new topic with N";
+const FEWER_PARTITIONS: &str = "the input specifies partitions: repartition with --partitioner murmur2, add partitions with 'klog \
+     topic grow', or create a new topic with --create=N";
 
 /// A producer, and where its records go.
 pub struct Sink<'a> {
@@ -182,7 +182,7 @@ impl<'a> Sink<'a> {
         let writer = match (&mut self.only, topic) {
             (Some(writer), _) => Ok(writer),
             (None, Some(topic)) => self.writers.named(&self.producer, topic),
-            (None, None) => Err(Failure::failed("no_topic", "names no topic, and none was given")),
+            (None, None) => Err(Failure::failed("no_topic", "no topic in the record or on the command line")),
         };
         let writer = match writer {
             Ok(writer) => writer,
@@ -194,7 +194,7 @@ impl<'a> Sink<'a> {
         if let Some(time) = timestamp.filter(|time| self.old.contains(time))
             && let Some(text) = self.retention.check(None, (self.session, writer.topic()), time)
         {
-            self.talk.note(format!("topic {text}{}", if self.options.topic.is_none() { "; other topics are not looked at" } else { "" }));
+            self.talk.note(format!("topic {text}{}", if self.options.topic.is_none() { "; other topics were not checked" } else { "" }));
             // Each further topic would cost a question, to say the same.
             self.old.end = self.old.start;
         }
@@ -279,7 +279,7 @@ impl<'a> Sink<'a> {
     /// a signal came before the end.
     pub fn conclude(&mut self, fed: anyhow::Result<()>, cut: bool, stop: &StopFd) -> anyhow::Result<()> {
         let Some(txn) = &self.options.txn else { return fed };
-        let interrupted = || Failure::interrupted("a signal came before the end of the input");
+        let interrupted = || Failure::interrupted("interrupted before the end of the input");
         let ended = fed.and_then(|()| match (cut, self.is_open) {
             (true, _) => Err(interrupted().into()),
             (false, true) => self.commit(stop),
@@ -290,7 +290,7 @@ impl<'a> Sink<'a> {
         let before = match self.committed {
             Committed { transactions: 0, .. } => String::new(),
             Committed { transactions, records } => {
-                format!("; committed before it: {}, {}", count_of(records, "record"), count_of(transactions, "transaction"))
+                format!("; committed earlier: {}, {}", count_of(records, "record"), count_of(transactions, "transaction"))
             }
         };
         if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
@@ -302,12 +302,12 @@ impl<'a> Sink<'a> {
             failure = failure.hint(ENDED_BY_OTHERS);
         }
         let fate = match self.is_open.then(|| self.session.wait(self.producer.abort())) {
-            None => "had nothing open".to_owned(),
+            None => "was not open".to_owned(),
             // Whoever fenced us aborted it.
-            Some(Ok(()) | Err(ClientError::Fenced { .. })) => "was aborted: nothing of it is visible".to_owned(),
+            Some(Ok(()) | Err(ClientError::Fenced { .. })) => "was aborted: read_committed consumers see none of its records".to_owned(),
             Some(Err(error)) => {
                 let seconds = self.session.client.config().producer.transaction_timeout.as_secs();
-                format!("is not committed; the brokers abort it after {seconds} s, for they could not be told to: {error}")
+                format!("was not committed and will time out after {seconds} s, because the abort failed: {error}")
             }
         };
         let message = format!("{}; transaction '{}' {fate}{before}", failure.message, txn.id);
@@ -371,7 +371,7 @@ impl<'a> Sink<'a> {
 }
 
 fn not_all_stored() -> Failure {
-    Failure::interrupted("a signal came before the end, while records were still to be stored")
+    Failure::interrupted("interrupted before the end, with records still in flight")
 }
 
 /// The record's own headers, then those of every record.

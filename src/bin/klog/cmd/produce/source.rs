@@ -56,7 +56,7 @@ impl<'a> Source<'a> {
     pub fn stdin(stop: &'a StopFd) -> io::Result<Source<'a>> {
         if io::stdin().is_terminal() {
             // Someone who only wanted to see what happens should know why nothing does.
-            let _ = std::io::Write::write_all(&mut io::stderr(), b"klog: a record a line, ^D ends\n");
+            let _ = std::io::Write::write_all(&mut io::stderr(), b"klog: enter one record per line; press Ctrl-D to finish\n");
         }
         Ok(Source { is_stdin: true, ..Source::of(File::from(io::stdin().as_fd().try_clone_to_owned()?), stop) })
     }

@@ -93,7 +93,7 @@ impl<'a> Writers<'a> {
                 return found;
             };
             let unanswered = self.unanswered.get_or_insert_with(|| {
-                self.talk.warn(format!("{error}; records of {topic} wait {} s for that (delivery.timeout.ms)", limit.as_secs()));
+                self.talk.warn(format!("{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)", limit.as_secs()));
                 asked_at..asked_at
             });
             unanswered.end = Instant::now();
@@ -132,8 +132,8 @@ impl<'a> Writers<'a> {
                 Ok(session.wait(producer.topic(topic))?)
             }
             Ok(Err(_)) | Err(_) => {
-                let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster has not made it by itself"));
-                Err(failure.hint("--create makes it, as klog topic create does, or says why it cannot be made").into())
+                let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster did not create it automatically"));
+                Err(failure.hint("use --create or 'klog topic create'; both report the reason if creation fails").into())
             }
         }
     }
@@ -145,8 +145,11 @@ impl<'a> Writers<'a> {
         let replicas_count = found.partitions.first().map_or(0, |first| first.replicas.len() as u64);
         let differs = |asked: Option<i32>, count: u64| asked.is_some_and(|asked| u64::try_from(asked) != Ok(count));
         if differs(*partitions, partitions_count) || differs(replicas.map(i32::from), replicas_count) {
-            let (partitions, replicas) = (count_of(partitions_count, "partition"), count_of(replicas_count, "replica"));
-            self.talk.note(format!("topic {} is there with {partitions} and {replicas} of each: --create leaves it so", found.name));
+            let partitions = count_of(partitions_count, "partition");
+            self.talk.note(format!(
+                "topic '{}' already exists with {partitions} and replication factor {replicas_count}; --create does not change it",
+                found.name
+            ));
         }
     }
 
@@ -169,7 +172,7 @@ impl<'a> Writers<'a> {
 
     /// It may be a mistyped name.
     fn made(&mut self, topic: &TopicName) {
-        self.talk.note(format!("topic {topic} was created"));
+        self.talk.note(format!("created topic '{topic}'"));
         self.growing.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| (topic.clone(), None)));
     }
 
@@ -209,7 +212,7 @@ impl<'a> Writers<'a> {
             // Somebody else was quicker.
             Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) && self.has_grown(producer, tp) => true,
             Err(error) => {
-                self.talk.warn(format!("topic {} gets no more partitions: {error}", tp.topic));
+                self.talk.warn(format!("cannot add partitions to topic '{}': {error}", tp.topic));
                 self.growing.remove(&tp.topic);
                 false
             }
@@ -224,7 +227,7 @@ impl<'a> Writers<'a> {
     /// Says which topics have grown. The input cannot tell of partitions without records behind those.
     pub fn tell_grown(&self) {
         for (topic, count) in self.growing.iter().filter_map(|(topic, count)| Some((topic, (*count)?))) {
-            self.talk.note(format!("topic {topic} has {count} partitions now, as far as the input names them: --create=N says how many"));
+            self.talk.note(format!("increased topic '{topic}' to {count} partitions to match the input; set the count with --create=N"));
         }
     }
 }

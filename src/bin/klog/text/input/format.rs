@@ -76,10 +76,10 @@ enum Binary {
 
 /// All verbs, for `--help`.
 pub const GRAMMAR: &str = r"%t topic  %p partition  %k key  %v value (also %s)  %T timestamp in ms  %d date and time
-%K %V their sizes, read before them (-1 for null)  %h headers n=v,…  %H number of headers, read before %h{…}
-%h{…} each header through a format (%k name, %v value)  %o an offset, ignored  %% a percent sign
-Modifiers: {hex} {base64} {json} or {SIZE} of text; {big8..big64} {little8..little64} of numbers
-A field without a size ends where the text that follows it in the format begins";
+%K %V key and value size, before %k and %v (-1 for null)  %h headers n=v,…  %H header count, before %h{…}
+%h{…} format for each header (%k name, %v value)  %o an offset, ignored  %% a percent sign
+Modifiers: {hex} {base64} {json} or {SIZE} for text; {big8..big64} {little8..little64} for numbers
+A field without a size ends at the next literal text in the format";
 
 impl InputFormat {
     /// Compiles a format.
@@ -119,7 +119,7 @@ impl InputFormat {
             Err(Stop::More) if !at_end => Ok(Step::More),
             // Without an end of its own, it was all that was left.
             Ok(()) | Err(Stop::More) => {
-                Err(BadInput { reason: "it ends inside of a field".to_owned(), consumed: consumed.or(Some(input.len())) })
+                Err(BadInput { reason: "unexpected end of record".to_owned(), consumed: consumed.or(Some(input.len())) })
             }
             Err(Stop::Bad(reason)) => Err(BadInput { reason, consumed }),
         }
@@ -250,14 +250,14 @@ impl<'a> Reader<'a> {
         match number {
             Number::Partition => match i32::try_from(value) {
                 Ok(partition) if 0 <= partition => parsed.partition = Some(partition),
-                Ok(_) | Err(_) => return Err(Stop::Bad(format!("{value} is not a partition"))),
+                Ok(_) | Err(_) => return Err(Stop::Bad(format!("invalid partition {value}"))),
             },
             Number::Offset => {}
             Number::Timestamp => parsed.timestamp = Some(check_timestamp(value).map_err(Stop::Bad)?),
             Number::KeyLen | Number::ValueLen if value < -1 => {
-                return Err(Stop::Bad(format!("{value} is not a size: bytes, or -1 for null")));
+                return Err(Stop::Bad(format!("invalid size {value}: expected a byte count, or -1 for null")));
             }
-            Number::HeadersCount if value < 0 => return Err(Stop::Bad(format!("{value} is not a number of headers"))),
+            Number::HeadersCount if value < 0 => return Err(Stop::Bad(format!("invalid header count {value}"))),
             Number::KeyLen => self.sizes.key = Some(value),
             Number::ValueLen => self.sizes.value = Some(value),
             Number::HeadersCount => self.sizes.headers = Some(value),
@@ -300,10 +300,10 @@ impl<'a> Reader<'a> {
                 Coding::Raw | Coding::Json | Coding::Fixed(_) => len,
             })?;
         }
-        let wrong = |what| Stop::Bad(format!("{what}, and its size says {len} bytes (counted after decoding)"));
+        let wrong = |what| Stop::Bad(format!("{what}; the declared size is {len} bytes (counted after decoding)"));
         match decode(&self.input[from..self.at], coding).map_err(wrong)? {
             Some(bytes) if bytes.len() == len => Ok(Some(bytes)),
-            Some(bytes) => Err(wrong(format!("a field has {}", bytes.len()))),
+            Some(bytes) => Err(wrong(format!("a field has length {}", bytes.len()))),
             None => Err(wrong("a field is null".to_owned())),
         }
     }
@@ -350,7 +350,7 @@ fn place_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut Parse
         Field::Value => parsed.value = bytes,
         Field::Topic => {
             let name = String::from_utf8(bytes.unwrap_or_default().into_owned());
-            parsed.topic = Some(Cow::Owned(name.map_err(|_| Stop::Bad("a topic that is not UTF-8".to_owned()))?));
+            parsed.topic = Some(Cow::Owned(name.map_err(|_| Stop::Bad("the topic name is not valid UTF-8".to_owned()))?));
         }
         Field::Date => {
             let bytes = bytes.unwrap_or_default();
@@ -419,7 +419,7 @@ fn pieces(text: &str) -> Result<Vec<Piece>, String> {
                 rest = after;
             }
             '%' => {
-                let letter = after.chars().next().ok_or("a % at the end")?;
+                let letter = after.chars().next().ok_or("trailing %")?;
                 let after = &after[letter.len_utf8()..];
                 if letter == '%' {
                     literal.push(b'%');
@@ -464,7 +464,7 @@ fn piece(letter: char, modifier: Option<&str>) -> Result<Piece, String> {
             None => Ok(Piece::HeaderList),
             Some(inner) => Ok(Piece::Headers(pieces(inner)?)),
         },
-        other => Err(format!("unknown verb %{other}")),
+        other => Err(format!("unknown placeholder %{other}")),
     }
 }
 
@@ -478,7 +478,7 @@ fn coding(letter: char, modifier: Option<&str>) -> Result<Coding, String> {
             Ok(0) => Err(format!("%{letter}{{{size}}} would read nothing")),
             Ok(len) => Ok(Coding::Fixed(len as usize)),
             Err(error) if *error.kind() == IntErrorKind::PosOverflow => {
-                Err(format!("%{letter}{{{size}}} would read more than {} bytes, which no record has", u32::MAX))
+                Err(format!("%{letter}{{{size}}} would read more than {} bytes", u32::MAX))
             }
             Err(_) => Err(format!("unknown modifier {{{size}}} of %{letter}")),
         },
@@ -501,7 +501,7 @@ fn binary(letter: char, modifier: Option<&str>) -> Result<Binary, String> {
 /// Refuses formats in which the end of a field cannot be known. `outer`: the end of the input may end the last field.
 fn check(pieces: &[Piece], outer: bool) -> Result<(), String> {
     if pieces.iter().all(|piece| matches!(piece, Piece::Literal(_))) {
-        return Err("no field at all".to_owned());
+        return Err("no placeholder".to_owned());
     }
     let (mut key_sized, mut value_sized, mut counted) = (false, false, false);
     for (index, piece) in pieces.iter().enumerate() {
@@ -534,7 +534,7 @@ fn check(pieces: &[Piece], outer: bool) -> Result<(), String> {
             None => outer,
         };
         if open && !ended {
-            return Err("two fields with neither text between them nor a size".to_owned());
+            return Err("missing delimiter or size between two fields".to_owned());
         }
     }
     Ok(())
@@ -621,19 +621,19 @@ mod tests {
     fn bad_input() {
         for (format, input, told) in [
             (r"%p %v\n", "x y\n", "not a number"),
-            (r"%p %v\n", "-1 y\n", "not a partition"),
+            (r"%p %v\n", "-1 y\n", "invalid partition"),
             (r"%v{hex}\n", "abc\n", "not hex"),
             (r"[%v]\n", "(x)\n", "expected \"[\""),
-            (r"%k %v\n", "k", "ends inside"),
-            (r"%R%s", "\0\0\0\x09abc", "ends inside"),
-            (r"[%v]\n", "[x", "ends inside"),
-            (r#""%k","%v"\n"#, "\"a\",\"1\"\r\n\"b\",\"2\"\r\n", "ends inside"),
-            (r"%k\n%v\n", "k\n", "ends inside"),
-            (r"%H %h{%k,}", "3 a,", "ends inside"),
-            (r"%V %v\n", "-7 \n", "not a size"),
-            (r"%H %h{%k,}", "-1 ", "not a number of headers"),
-            (r"%T %v\n", "-5 x\n", "not a timestamp"),
-            (r"%d %v\n", "1960-01-01 x\n", "not a timestamp"),
+            (r"%k %v\n", "k", "unexpected end"),
+            (r"%R%s", "\0\0\0\x09abc", "unexpected end"),
+            (r"[%v]\n", "[x", "unexpected end"),
+            (r#""%k","%v"\n"#, "\"a\",\"1\"\r\n\"b\",\"2\"\r\n", "unexpected end"),
+            (r"%k\n%v\n", "k\n", "unexpected end"),
+            (r"%H %h{%k,}", "3 a,", "unexpected end"),
+            (r"%V %v\n", "-7 \n", "invalid size"),
+            (r"%H %h{%k,}", "-1 ", "invalid header count"),
+            (r"%T %v\n", "-5 x\n", "invalid timestamp"),
+            (r"%d %v\n", "1960-01-01 x\n", "invalid timestamp"),
         ] {
             let bad = InputFormat::parse(format).unwrap().step(input.as_bytes(), true).unwrap_err();
             assert!(bad.reason.contains(told), "{format}: {}", bad.reason);
@@ -643,7 +643,7 @@ mod tests {
     /// A field runs not into the next record, and a bad record costs no other.
     #[test]
     fn records_end_where_the_format_does() {
-        check_all(r"%k %v\n", b"a 1\nb\nc 3\n", &["a=1", "! it ends inside of a field", "c=3"]);
+        check_all(r"%k %v\n", b"a 1\nb\nc 3\n", &["a=1", "! unexpected end of record", "c=3"]);
         check_all(r"%p %v\n", b"0 a\nx b\n0 c", &["a p0", "! \"x\" is not a number", "c p0"]);
         check_all(r"[%k:%v]\r\n", b"[a:1]\r\nb:2]\r\n[c:3]\r\n", &["a=1", "! expected \"[\", found \"b:2\"", "c=3"]);
         // Here the end of a record is not known before all of it is read.
