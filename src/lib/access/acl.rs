@@ -195,13 +195,13 @@ impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Rule { principal, host, operation, permission } = &self.rule;
         let may = if *permission == Permission::Allow { "may" } else { "may not" };
-        let does = if *operation == AclOperation::All { "do everything with" } else { operation.name() };
+        let does = if *operation == AclOperation::All { "perform any operation on" } else { operation.name() };
         write!(f, "{principal} {may} {does} ")?;
         match (self.kind, self.pattern) {
             (ResourceKind::Cluster, _) => f.write_str("the cluster")?,
             (kind, PatternType::Literal) if self.name == ANY => write!(f, "every {}", kind.name())?,
             (kind, PatternType::Literal) => write!(f, "{} '{}'", kind.name(), self.name)?,
-            (kind, PatternType::Prefixed) => write!(f, "every {} that begins with '{}'", kind.name(), self.name)?,
+            (kind, PatternType::Prefixed) => write!(f, "every {} with prefix '{}'", kind.name(), self.name)?,
         }
         if host == ANY { Ok(()) } else { write!(f, " from {host}") }
     }

@@ -85,7 +85,7 @@ impl fmt::Display for QuotaEntity {
         for (at, (kind, named)) in self.parts().enumerate() {
             let before = if at == 0 { "" } else { ", " };
             match named {
-                Named::Default => write!(f, "{before}every other {kind}")?,
+                Named::Default => write!(f, "{before}default {kind}")?,
                 Named::Name(name) => write!(f, "{before}{kind} '{name}'")?,
             }
         }
@@ -181,31 +181,31 @@ impl Quota {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuotaError {
     /// It is for nobody.
-    #[error("A quota is for a user, a client-id, both, or an ip; none was given.")]
+    #[error("Invalid empty client quota entity: expected a user, a client-id, both, or an ip.")]
     Nobody,
     /// A kind of entity that there is not.
-    #[error("Unhandled client quota entity type: {kind}; there are user, client-id and ip.")]
+    #[error("Unhandled client quota entity type: {kind}; expected user, client-id or ip.")]
     UnknownKind {
         /// As it was given.
         kind: String,
     },
     /// An empty name.
-    #[error("The name of the {kind} is empty; the default has none at all.")]
+    #[error("The name of the {kind} is empty; omit the name to select the default.")]
     NoName {
         /// Of what.
         kind: String,
     },
     /// A name that is no address.
-    #[error("'{name}' is no IP address.")]
+    #[error("'{name}' is not a valid IP address.")]
     NoAddress {
         /// As it was given.
         name: String,
     },
     /// Addresses and clients are limited apart.
-    #[error("Invalid quota entity combination: an ip stands alone.")]
+    #[error("Invalid quota entity combination: ip cannot be combined with user or client-id.")]
     AddressAndClient,
     /// Nothing that can be limited, or not for them.
-    #[error("Invalid configuration key {name}: there is no such quota of {entity}.")]
+    #[error("Invalid configuration key {name}: not a quota that applies to {entity}.")]
     UnknownKey {
         /// As it was given.
         name: String,
@@ -240,14 +240,14 @@ mod tests {
     fn who_can_have_a_quota() {
         for (parts, shown) in [
             (&[("user", Some("a"))][..], "user 'a'"),
-            (&[("client-id", None), ("user", Some("a"))], "user 'a', every other client-id"),
+            (&[("client-id", None), ("user", Some("a"))], "user 'a', default client-id"),
             (&[("client-id", Some("x")), ("client-id", Some("y"))], "client-id 'y'"),
             (&[("ip", Some("::ffff:10.0.0.1"))], "ip '10.0.0.1'"),
-            (&[], "A quota is for a user, a client-id, both, or an ip; none was given."),
-            (&[("planet", None)], "Unhandled client quota entity type: planet; there are user, client-id and ip."),
-            (&[("user", Some(""))], "The name of the user is empty; the default has none at all."),
-            (&[("ip", Some("home"))], "'home' is no IP address."),
-            (&[("ip", None), ("user", None)], "Invalid quota entity combination: an ip stands alone."),
+            (&[], "Invalid empty client quota entity: expected a user, a client-id, both, or an ip."),
+            (&[("planet", None)], "Unhandled client quota entity type: planet; expected user, client-id or ip."),
+            (&[("user", Some(""))], "The name of the user is empty; omit the name to select the default."),
+            (&[("ip", Some("home"))], "'home' is not a valid IP address."),
+            (&[("ip", None), ("user", None)], "Invalid quota entity combination: ip cannot be combined with user or client-id."),
         ] {
             let read = QuotaEntity::read(parts.iter().copied());
             assert_eq!(read.map_or_else(|error| error.to_string(), |entity| entity.to_string()), shown);

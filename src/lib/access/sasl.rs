@@ -130,11 +130,11 @@ mod tests {
             Ok(_) => "more".to_owned(),
             Err(error) => error.to_string(),
         };
-        let malformed = "the message is not what SCRAM asks for";
+        let malformed = "the message is not valid for this SASL mechanism";
         for (message, outcome) in [
             ("\0alice\0secret", "alice secret"),
             ("alice\0alice\0secret", "alice secret"),
-            ("root\0alice\0secret", "the client asks to act for another user"),
+            ("root\0alice\0secret", "the authorization id differs from the username"),
             ("\0alice\0", malformed),
             ("\0\0secret", malformed),
             ("alice", malformed),

@@ -162,25 +162,25 @@ impl fmt::Debug for Credential {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScramError {
     /// A message that is none of SCRAM's.
-    #[error("the {0} is not what SCRAM asks for")]
+    #[error("the {0} is not valid for this SASL mechanism")]
     Malformed(&'static str),
     /// The client wants to act for somebody else.
-    #[error("the client asks to act for another user")]
+    #[error("the authorization id differs from the username")]
     ForAnother,
     /// The other side's nonce does not go on from ours.
-    #[error("the nonce is not the one of this exchange")]
+    #[error("the SCRAM nonce does not match")]
     Nonce,
     /// So many iterations are too few to be safe, or too many to be meant.
-    #[error("the server asks for {0} iterations")]
+    #[error("the server's SCRAM iteration count, {0}, is out of range")]
     Iterations(u32),
     /// The proof is not of the right password.
     #[error("the password is wrong")]
     Password,
     /// The server does not know the credential itself.
-    #[error("the server cannot prove that it knows the user: it may be somebody else's")]
+    #[error("invalid SCRAM server signature: the server did not prove that it has the user's credential and may be an impostor")]
     Server,
     /// The server's own reason.
-    #[error("the server refused: {0}")]
+    #[error("the server rejected the authentication: {0}")]
     Refused(String),
 }
 

@@ -85,7 +85,7 @@ enum SubjectRule {
 
 /// Why there is no such rule.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("'{given}' is no rule; there are DEFAULT and RULE:pattern/replacement/, with L or U behind it for lower or upper case")]
+#[error("invalid rule '{given}': expected DEFAULT or RULE:pattern/replacement/, optionally followed by L (lower case) or U (upper case)")]
 pub struct SubjectRuleError {
     /// From there on.
     pub given: String,

@@ -219,7 +219,7 @@ impl Connection {
         let patience = config.connect_timeout.max(LOOK_UP_MIN);
         let found = match tokio::time::timeout(patience, look_up(address)).await {
             Ok(found) => found.map_err(refused)?,
-            Err(_) => return Err(refused(silent("no address", patience))),
+            Err(_) => return Err(refused(silent("the DNS lookup returned no address", patience))),
         };
         let (name, shared): (Arc<str>, Arc<ClientConfig>) = (address.into(), Arc::new(config.clone()));
         let weigh = |error: &_| if let ClientError::Connect { source, .. } = error { Weight::of(source) } else { Weight::Other };
@@ -237,7 +237,7 @@ impl Connection {
         let refused = |source| ClientError::Connect { address: address.to_string(), source };
         let stream = match tokio::time::timeout(config.connect_timeout, connect(at)).await {
             Ok(connected) => connected.map_err(refused)?,
-            Err(_) => return Err(refused(silent("no answer", config.connect_timeout))),
+            Err(_) => return Err(refused(silent("no response", config.connect_timeout))),
         };
         tune(&stream, &config).map_err(refused)?;
         let shared = Shared::new();
@@ -246,7 +246,7 @@ impl Connection {
             false => Line { socket: stream, withdraw: TcpStream::set_zero_linger, shared: Arc::clone(&shared) }.converse(inbox),
             true => {
                 let secured = tokio::time::timeout(config.connect_timeout, security::secure(stream, &address, &config.security)).await;
-                let socket = secured.unwrap_or_else(|_| Err(silent("no TLS", config.connect_timeout))).map_err(refused)?;
+                let socket = secured.unwrap_or_else(|_| Err(silent("no TLS handshake", config.connect_timeout))).map_err(refused)?;
                 Line { socket, withdraw: |socket| socket.get_ref().0.set_zero_linger(), shared: Arc::clone(&shared) }.converse(inbox)
             }
         };
@@ -254,7 +254,7 @@ impl Connection {
         connection.offer = match tokio::time::timeout(config.connect_timeout, connection.negotiate()).await {
             Ok(Err(error)) if !matches!(error, ClientError::Timeout { .. }) => return Err(error),
             Ok(Ok(offer)) => offer,
-            Ok(Err(_)) | Err(_) => return Err(refused(silent("connected, then no answer", config.connect_timeout))),
+            Ok(Err(_)) | Err(_) => return Err(refused(silent("connected, but no response", config.connect_timeout))),
         };
         Ok(connection)
     }
@@ -341,7 +341,7 @@ impl Connection {
         let ours_max = ours_max.min(cap).min(newest_used(R::KEY));
         match max.min(ours_max) {
             version if min <= version && ours_min <= version => Ok(version),
-            _ => Err(self.lacks(format!("{name} in a version from {ours_min} to {ours_max}, only from {min} to {max}"))),
+            _ => Err(self.lacks(format!("{name} versions {ours_min} to {ours_max}, only {min} to {max}"))),
         }
     }
 
@@ -386,7 +386,7 @@ impl Connection {
         let written = encode_request(&header, request);
         if written.has_long_text {
             // A broker would close the connection, which looks like one that is away.
-            return Err(ClientError::Usage("a name or value has more than 32767 bytes, which the protocol cannot carry"));
+            return Err(ClientError::Usage("a name or value exceeds the protocol's limit of 32767 bytes"));
         }
         Ok(Encoded { api: R::KEY, correlation, parts: frame_parts(written, slots) })
     }
@@ -569,7 +569,7 @@ async fn read_all(socket: impl AsyncRead + Unpin, shared: &Shared) -> io::Result
         let frame = read_frame(&mut input, bytes_max, &shared.heard).await?;
         bytes_max = limits::ANSWER_BYTES_MAX;
         let correlation = i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
-        let unasked = || io::Error::other(format!("an answer with correlation id {correlation}, which nobody asked for"));
+        let unasked = || io::Error::other(format!("received a response with unexpected correlation id {correlation}"));
         let waiter = shared.waiting().remove(&correlation).ok_or_else(unasked)?;
         // Whoever gave up waiting does not mind.
         drop(waiter.send(frame));
@@ -581,10 +581,10 @@ async fn read_frame(input: &mut BufReader<impl AsyncRead + Unpin>, bytes_max: us
     heard.beat(Duration::ZERO);
     let bad = || {
         let what = match len.to_be_bytes() {
-            [b'H', b'T', b'T', b'P'] => "it answers in HTTP, not in Kafka's protocol".to_owned(),
+            [b'H', b'T', b'T', b'P'] => "the server answers in HTTP, not in the Kafka protocol".to_owned(),
             // A TLS alert: the record's type, then the version.
-            [21, 3, ..] => "it answers in TLS".to_owned(),
-            _ => format!("a frame of {len} bytes, which is no Kafka answer"),
+            [21, 3, ..] => "the server answers in TLS".to_owned(),
+            _ => format!("not a Kafka response: invalid frame size of {len} bytes"),
         };
         io::Error::new(io::ErrorKind::InvalidData, what)
     };

@@ -103,7 +103,7 @@ impl Client {
         let hasty = Client { unreachable_max: Duration::ZERO, ..self.clone() };
         let told = tokio::time::timeout(LEAVE_MAX, hasty.at_coordinator(group, request, code)).await;
         let Ok(told) = told else {
-            let (of, why) = (Coordinated::Group(group.to_owned()), format!("no answer within {} s", LEAVE_MAX.as_secs()));
+            let (of, why) = (Coordinated::Group(group.to_owned()), format!("no response within {} s", LEAVE_MAX.as_secs()));
             return Err(ClientError::broker(of.to_string(), ErrorCode::CoordinatorNotAvailable, Some(why)));
         };
         told.map(drop)

@@ -78,7 +78,7 @@ impl Weight {
 
 /// For where [`first_met`] had nobody to try.
 pub(super) fn nowhere() -> io::Error {
-    io::Error::new(io::ErrorKind::NotFound, "the host has no address")
+    io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address")
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ pub enum ClientError {
         reason: String,
     },
     /// The broker, or the client, does not believe the other.
-    #[error("cannot log in to {address}{}: {reason}", if user.is_empty() { String::new() } else { format!(" as '{user}'") })]
+    #[error("cannot authenticate to {address}{}: {reason}", if user.is_empty() { String::new() } else { format!(" as '{user}'") })]
     Login {
         /// The `host:port`, or the URL of whoever gives tokens.
         address: String,
@@ -55,7 +55,7 @@ pub enum ClientError {
         reason: String,
     },
     /// There is no token to log in with, for now.
-    #[error("no token from {from}: {reason}")]
+    #[error("cannot get an OAuth token from {from}: {reason}")]
     NoToken {
         /// The URL of the provider or the file, or the property.
         from: String,
@@ -63,7 +63,7 @@ pub enum ClientError {
         reason: String,
     },
     /// Nothing came in time.
-    #[error("{what} took longer than {} ms ({setting})", after.as_millis())]
+    #[error("{what} timed out after {} ms ({setting})", after.as_millis())]
     Timeout {
         /// What was awaited.
         what: String,
@@ -91,7 +91,7 @@ pub enum ClientError {
         feature: String,
     },
     /// An answer that is not what its version says.
-    #[error("{address} sent an answer to {api} that cannot be read: {source}")]
+    #[error("{address} sent a malformed {api} response: {source}")]
     Malformed {
         /// The `host:port`.
         address: String,
@@ -117,7 +117,7 @@ pub enum ClientError {
         topic: TopicName,
     },
     /// A partition that was to be read up to an end, and is another topic's by now. For callers that hear of [`Event::Remade`](super::Event::Remade).
-    #[error("{tp} was not read to its end: its topic was deleted and made again meanwhile")]
+    #[error("{tp} was not read to its end: the topic was deleted and recreated")]
     Remade {
         /// The partition.
         tp: TopicPartition,
@@ -151,7 +151,7 @@ pub enum ClientError {
         tp: TopicPartition,
     },
     /// The log was cut below a position that was already read (an unclean leader election).
-    #[error("{tp}: what was read before position {offset} is not in the log any more: that was cut at offset {end}, or before")]
+    #[error("{tp}: the log was truncated at or before offset {end}; records already consumed before position {offset} no longer exist")]
     Truncated {
         /// The partition.
         tp: TopicPartition,
@@ -188,7 +188,7 @@ pub enum ClientError {
         transactional_id: String,
     },
     /// The coordinator was asked to commit a transaction and did not answer: it may be committed, or will be aborted.
-    #[error("transactional id '{transactional_id}': whether the transaction was committed is not known: {reason}")]
+    #[error("transactional id '{transactional_id}': the outcome of the commit is unknown: {reason}")]
     Undecided {
         /// The id.
         transactional_id: String,
@@ -196,7 +196,7 @@ pub enum ClientError {
         reason: Box<ClientError>,
     },
     /// A request for a change that has left and got no final answer. Its code, and whether it is retriable, are those of its reason.
-    #[error("{0}; the change may have been made all the same")]
+    #[error("{0}; the change may still have been applied")]
     Unsure(Box<ClientError>),
     /// The producer or consumer was closed.
     #[error("the {0} is closed")]
@@ -215,7 +215,7 @@ pub enum ConfigError {
         near: Option<&'static str>,
     },
     /// A value that the property cannot take.
-    #[error("bad value '{value}' for '{key}': {expected}")]
+    #[error("invalid value '{value}' for '{key}': expected {expected}")]
     BadValue {
         /// The property.
         key: &'static str,

@@ -453,7 +453,7 @@ impl Client {
         match target {
             Target::Seed(address) => Ok(address.clone()),
             Target::Broker(id) => self.cluster().brokers.get(id).map(|broker| broker.address.clone()).ok_or_else(|| {
-                let source = std::io::Error::new(std::io::ErrorKind::NotFound, "the cluster has no such broker now");
+                let source = std::io::Error::new(std::io::ErrorKind::NotFound, "the broker is not in the current cluster metadata");
                 ClientError::Connect { address: format!("broker {id}"), source }
             }),
         }

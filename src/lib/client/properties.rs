@@ -61,11 +61,11 @@ const NAME: &str = "a name of up to 32767 bytes";
 const PASSWORD: &str = "a password";
 const SWITCH: &str = "true or false";
 const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
-const FILE: &str = "a file in PEM, PKCS #12 or JKS";
-const FILES: &str = "a file in PEM, PKCS #12 or JKS, or a folder of files in PEM";
-const KEY_FILE: &str = "a file in PEM";
-const PEM: &str = "text in PEM";
-const KINDS: &str = "PEM, PKCS12 or JKS; keytool -importkeystore makes one of other stores";
+const FILE: &str = "a PEM, PKCS #12 or JKS file";
+const FILES: &str = "a PEM, PKCS #12 or JKS file, or a directory of PEM files";
+const KEY_FILE: &str = "a PEM file";
+const PEM: &str = "PEM text";
+const KINDS: &str = "PEM, PKCS12 or JKS; convert other formats with 'keytool -importkeystore'";
 
 /// Every property, in order of name.
 pub const PROPERTIES: &[Property] = &[
@@ -109,7 +109,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "compression.type",
-        expects: "none, gzip, snappy, lz4 or zstd, gzip and zstd also as gzip:level and zstd:level",
+        expects: "none, gzip[:level], snappy, lz4 or zstd[:level]",
         apply: |c, v| put(&mut c.producer.compression, Codec::parse(v)),
     },
     Property {
@@ -137,7 +137,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "enable.ssl.certificate.verification",
-        expects: "true, or false where whoever answers may be taken for the broker",
+        expects: "true, or false to accept any broker certificate (insecure)",
         apply: |c, v| put(&mut c.security.any_certificate, switch(v).map(|verifies| !verifies)),
     },
     Property { key: "fetch.max.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_max, bytes(v)) },
@@ -163,7 +163,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "group.remote.assignor",
-        expects: "uniform, range or another assignor of the coordinator",
+        expects: "uniform, range or another server-side assignor",
         apply: |c, v| put(&mut c.consumer.remote_assignor, (!v.is_empty()).then(|| Some(v.to_owned()))),
     },
     Property { key: "heartbeat.interval.ms", expects: MS, apply: |c, v| put(&mut c.consumer.heartbeat_interval, ms(v)) },
@@ -252,7 +252,7 @@ pub const PROPERTIES: &[Property] = &[
     Property { key: "sasl.oauthbearer.client.secret", expects: PASSWORD, apply: client_secret },
     Property {
         key: "sasl.oauthbearer.extensions",
-        expects: "KEY=VALUE,KEY=VALUE with keys of letters",
+        expects: "KEY=VALUE,KEY=VALUE with only letters in the keys",
         apply: |c, v| c.security.oauth.set_extensions(items(v).map(|one| one.split_once('='))),
     },
     Property {
@@ -262,13 +262,13 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "sasl.oauthbearer.method",
-        expects: "oidc or default; the endpoint says which",
+        expects: "oidc or default; the token endpoint URL determines the method used",
         apply: |_, v| ["oidc", "default"].contains(&&*v.to_lowercase()).then_some(()),
     },
     Property { key: "sasl.oauthbearer.scope", expects: NAME, apply: |c, v| put(&mut c.security.oauth.scope, Some(v.to_owned())) },
     Property {
         key: "sasl.oauthbearer.token.endpoint.url",
-        expects: "https://… or http://… of a provider, without a login in it, or file:/… of a token",
+        expects: "an https:// or http:// URL without credentials, or file:/… for a token file",
         apply: |c, v| c.security.oauth.set_endpoint(v),
     },
     Property { key: "sasl.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.password, Some(Password::new(v))) },
@@ -283,7 +283,7 @@ pub const PROPERTIES: &[Property] = &[
     Property { key: "ssl.certificate.pem", expects: PEM, apply: |c, v| put(&mut c.security.own.source, pem(v)) },
     Property {
         key: "ssl.endpoint.identification.algorithm",
-        expects: "https, or none where a broker's certificate may be for another name",
+        expects: "https, or none to skip host name verification",
         apply: |c, v| {
             c.security.any_name = match v {
                 "https" => false,

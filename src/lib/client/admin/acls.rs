@@ -24,7 +24,7 @@ impl Admin {
             .client
             .retry("DescribeAcls", async || {
                 let response = self.client.call_any(&request).await?;
-                ClientError::check(|| "access rules".to_owned(), response.error_code, response.error_message.clone())?;
+                ClientError::check(|| "ACLs".to_owned(), response.error_code, response.error_message.clone())?;
                 Ok(response)
             })
             .await?;
@@ -75,7 +75,7 @@ impl Admin {
 fn outcomes(acls: &[Acl], mut said: impl Iterator<Item = (i16, Option<String>)>) -> Each<Acl, ()> {
     let outcome = |acl: &Acl| {
         let (code, message) = said.next().unwrap_or((ErrorCode::UnknownServerError.code(), None));
-        (acl.clone(), ClientError::check(|| "access rule".to_owned(), code, message))
+        (acl.clone(), ClientError::check(|| "ACL".to_owned(), code, message))
     };
     acls.iter().map(outcome).collect()
 }

@@ -62,7 +62,7 @@ impl Admin {
     /// Asks one broker, for as long as there is patience.
     async fn ask<R: Request>(client: Client, broker: BrokerId, request: R, patience: Duration) -> Result<R::Response, ClientError> {
         let late = || ClientError::Timeout {
-            what: format!("{} of broker {broker}", R::KEY.name()),
+            what: format!("{} to broker {broker}", R::KEY.name()),
             after: patience,
             setting: "default.api.timeout.ms",
         };

@@ -127,7 +127,7 @@ impl Admin {
             |listed: &Result<_, ClientError>| listed.as_ref().err().is_none_or(|error| error.code() == Some(ErrorCode::UnsupportedVersion));
         for (tp, listed) in each.iter_mut().filter(|(tp, listed)| is_answer(listed) && asked.contains(tp)) {
             let Some(address) = leader_of(tp).and_then(|leader| too_old.get(&leader)).cloned() else { continue };
-            *listed = Err(ClientError::Unsupported { address, feature: "the offset of the largest timestamp".to_owned() });
+            *listed = Err(ClientError::Unsupported { address, feature: "listing the offset of the largest timestamp".to_owned() });
         }
     }
 

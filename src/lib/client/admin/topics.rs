@@ -49,7 +49,8 @@ impl Admin {
         for topic in
             response.topics.iter_mut().filter(|topic| unsure && !validate_only && topic.error_code == ErrorCode::TopicAlreadyExists.code())
         {
-            topic.error_message = Some("it exists, and may have been made just now: the first try got no final answer".to_owned());
+            topic.error_message =
+                Some("the topic already exists; an earlier attempt that got no final response may have created it".to_owned());
         }
         let mut answers: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect();
         let each = topics.iter().map(|topic| (topic.name.clone(), created(&topic.name, answers.remove(&topic.name))));
@@ -77,7 +78,7 @@ impl Admin {
             let answer = response.responses.iter().find(|topic| topic.name.as_deref() == Some(name.as_str()) || Some(topic.topic_id) == id);
             let done = match answer {
                 Some(topic) if topic.error_code == ErrorCode::UnknownTopicId.code() => {
-                    let why = "it was deleted meanwhile; if there is a topic of that name, it is another one".to_owned();
+                    let why = "the topic was already deleted; any topic that now has this name is a different one".to_owned();
                     Err(ClientError::broker(subject(name.as_str()), ErrorCode::UnknownTopicOrPartition, Some(why)))
                 }
                 Some(topic) => ClientError::check(|| subject(name.as_str()), topic.error_code, topic.error_message.clone()),
@@ -122,7 +123,7 @@ fn subject(topic: &str) -> String {
 }
 
 fn unanswered(topic: &str) -> ClientError {
-    ClientError::broker(subject(topic), ErrorCode::UnknownServerError, Some("the broker's answer leaves it out".to_owned()))
+    ClientError::broker(subject(topic), ErrorCode::UnknownServerError, Some("missing from the broker's response".to_owned()))
 }
 
 fn create_on_wire(topic: &NewTopic) -> CreateTopic {

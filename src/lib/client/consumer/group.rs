@@ -41,7 +41,7 @@ impl Wanted {
     /// Every topic whose whole name fits, whichever of its alternatives a search would find first.
     pub(super) fn whole(pattern: &regex::Regex) -> Result<Wanted, ClientError> {
         let whole = regex::Regex::new(&format!("^(?:{pattern})$"));
-        whole.map(Wanted::Pattern).map_err(|_| ClientError::Usage("the pattern cannot be matched against whole names"))
+        whole.map(Wanted::Pattern).map_err(|_| ClientError::Usage("invalid pattern: it cannot be anchored to match whole topic names"))
     }
 }
 
@@ -322,7 +322,7 @@ impl Group {
             tokio::select! {
                 answered = connection.call_within(request, limit) => answered,
                 error = self.silence_of(coordinator) => {
-                    connection.close("the coordinator is silent");
+                    connection.close("the coordinator is not responding");
                     Err(error)
                 }
             }
@@ -514,7 +514,8 @@ impl Group {
     /// The caller has not polled for `max.poll.interval.ms`: others get the partitions until it does.
     async fn pause(&mut self) -> Step {
         // Where it fails, the session's end does the same later.
-        let _ = leave(&self.client, &self.group, &self.board.state_membership(), "the member has not polled for too long").await;
+        let _ =
+            leave(&self.client, &self.group, &self.board.state_membership(), "the consumer did not poll within max.poll.interval.ms").await;
         // A static member cannot leave: it is silent from now on.
         self.generation = None;
         Step::Outside

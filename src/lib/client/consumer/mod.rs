@@ -217,7 +217,7 @@ impl Consumer {
     /// Whether they exist and may be chosen by hand.
     async fn check(&self, partitions: impl Iterator<Item = &TopicPartition>) -> Result<(), ClientError> {
         if self.group.is_some() {
-            return Err(ClientError::Usage("a member of a group reads what the group gives it"));
+            return Err(ClientError::Usage("cannot assign partitions manually: the consumer has subscribed as a group member"));
         }
         for tp in partitions {
             // A copy of its topic for each of thousands would take seconds.
@@ -243,9 +243,9 @@ impl Consumer {
     }
 
     fn join(&mut self, wanted: Wanted) -> Result<(), ClientError> {
-        let group = self.board.config.group_id.clone().ok_or(ClientError::Usage("a group needs a name (group.id)"))?;
+        let group = self.board.config.group_id.clone().ok_or(ClientError::Usage("cannot subscribe: group.id is not set"))?;
         if self.group.is_some() || !self.board.state().partitions.is_empty() {
-            return Err(ClientError::Usage("the consumer has its partitions already"));
+            return Err(ClientError::Usage("cannot subscribe: the consumer already has a subscription or assigned partitions"));
         }
         let (client, board) = (self.client.clone(), Arc::clone(&self.board));
         let task = match self.board.config.group_protocol {
@@ -300,7 +300,7 @@ impl Consumer {
     pub fn seek(&mut self, tp: &TopicPartition, position: Position) -> Result<(), ClientError> {
         let mut state = self.board.state();
         if !state.partitions.contains_key(tp) {
-            return Err(ClientError::Usage("only a partition that is read can be sought in"));
+            return Err(ClientError::Usage("cannot seek: the partition is not assigned to this consumer"));
         }
         state.add(tp, position);
         state.drop_stale();
@@ -428,7 +428,7 @@ impl Consumer {
 }
 
 fn group_id(board: &Board) -> Result<&str, ClientError> {
-    board.config.group_id.as_deref().ok_or(ClientError::Usage("commits need a group (group.id)"))
+    board.config.group_id.as_deref().ok_or(ClientError::Usage("cannot use committed offsets: group.id is not set"))
 }
 
 /// Who commits. One that joined and is no member now must not do it from outside: a group that has no members for the moment would take that, and

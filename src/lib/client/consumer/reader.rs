@@ -541,7 +541,11 @@ impl Reader {
                 let base = batch.header().base_offset;
                 // The mark may be from before the newest batch was read.
                 let is_beyond = next.get() < answer.high_watermark && answer.high_watermark < base;
-                if base < sound_end.get() || is_beyond { Err(format!("a batch says that it begins at {base}")) } else { self.end_of(batch) }
+                if base < sound_end.get() || is_beyond {
+                    Err(format!("a batch has unexpected base offset {base}"))
+                } else {
+                    self.end_of(batch)
+                }
             };
             match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((in_place(&batch)?, batch))) {
                 Ok((end, batch)) => {
@@ -599,7 +603,7 @@ impl Reader {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
         let end = batch.header().last_offset().checked_add(1).filter(|end| batch.header().base_offset < *end).and_then(Offset::new);
-        end.ok_or_else(|| "no partition has offsets like theirs".to_owned())
+        end.ok_or_else(|| "a batch has an invalid offset range".to_owned())
     }
 
     /// The position is not in the log: it is gone, or was cut off.

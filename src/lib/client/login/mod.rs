@@ -73,7 +73,7 @@ impl Session {
     pub async fn turn(&self, connection: &Connection) -> Result<MutexGuard<'_, Renewal>, String> {
         let mut renewal = self.renewal.lock().await;
         match *renewal {
-            Renewal::Begun => return Err("a login was broken off".to_owned()),
+            Renewal::Begun => return Err("re-authentication was interrupted".to_owned()),
             Renewal::At { due, allowed } if due <= Instant::now() => {
                 tokio::time::sleep_until(allowed).await;
                 let proof = proof(&self.config, &self.tokens).await.map_err(|error| error.to_string())?;
@@ -92,7 +92,7 @@ async fn proof(config: &SecurityConfig, tokens: &Arc<Tokens>) -> Result<Proof, C
         (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => Ok(Proof::Plain),
         (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => Ok(Proof::Scram(mechanism)),
         (Some(LoginMechanism::Password(_)), true) | (None, _) => {
-            Err(ClientError::Usage("security.protocol asks for a login: set sasl.mechanism, sasl.username and sasl.password"))
+            Err(ClientError::Usage("security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and sasl.password"))
         }
     }
 }
@@ -123,8 +123,10 @@ impl Exchange<'_> {
         let hello = self.connection.call_out_of_turn(&SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
         Err(self.refused(match ErrorCode::from(hello.error_code) {
             ErrorCode::None => return Ok(()),
-            ErrorCode::UnsupportedSaslMechanism => format!("it has no {mechanism}, only {}", hello.mechanisms.join(", ")),
-            ErrorCode::IllegalSaslState => "nobody has to log in there: security.protocol=PLAINTEXT, or SSL under TLS".to_owned(),
+            ErrorCode::UnsupportedSaslMechanism => {
+                format!("SASL mechanism {mechanism} is not enabled; the broker offers {}", hello.mechanisms.join(", "))
+            }
+            ErrorCode::IllegalSaslState => "SASL is not enabled on this listener; use security.protocol=PLAINTEXT or SSL".to_owned(),
             code => code.to_string(),
         }))
     }
@@ -151,7 +153,7 @@ impl Exchange<'_> {
         }
         // The broker says why without an error, and waits to hear that this has arrived. What it does then adds nothing.
         drop(self.say("\x01".to_owned()).await);
-        Err(self.refused(format!("it does not take the token: {}", token::shown(&objection))))
+        Err(self.refused(format!("the broker rejected the token: {}", token::shown(&objection))))
     }
 
     async fn say(&mut self, message: String) -> Result<String, ClientError> {
@@ -227,7 +229,7 @@ mod tests {
         };
         let (_, connection) = logged_in(says).await;
         assert!(matches!(ask_on(&connection).await, Some(ClientError::Disconnected { .. })));
-        assert!(connection.ended().is_some_and(|reason| reason.contains("cannot log in")));
+        assert!(connection.ended().is_some_and(|reason| reason.contains("cannot authenticate")));
     }
 
     #[tokio::test]
@@ -238,6 +240,6 @@ mod tests {
             () = broker.hears(ApiKey::SaslHandshake, 2) => (),
         }
         assert!(ask_on(&connection).await.is_some());
-        assert_eq!(connection.ended(), Some("a login was broken off"));
+        assert_eq!(connection.ended(), Some("re-authentication was interrupted"));
     }
 }

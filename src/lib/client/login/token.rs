@@ -26,8 +26,9 @@ const LIFE_UNKNOWN: Duration = Duration::from_secs(60);
 /// So long before its end a token is shown no more, unless that is much of its life: its times are whole seconds, and a request follows the login.
 const END_MARGIN: Duration = Duration::from_secs(2);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
-const NOTHING_SET: &str = "OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or a token as sasl.password and no user or client id";
-const NO_CLIENT: &str = "a token is asked for with sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret (or KLOG_SASL_PASSWORD)";
+const NOTHING_SET: &str =
+    "OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or a token in sasl.password with no username or OAuth client id set";
+const NO_CLIENT: &str = "cannot request a token: set sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret (or KLOG_SASL_PASSWORD)";
 
 /// What a client has from its provider, for all of its connections.
 #[derive(Debug, Default)]
@@ -93,7 +94,7 @@ impl Tokens {
         match (&kept.failed, &kept.granted) {
             (Some((_, error)), _) => Err(error.again()),
             (None, Some(granted)) => Ok(Token { text: granted.text.clone(), was_kept: false }),
-            (None, None) => Err(no_token(url, "a broker has just refused the one that came")),
+            (None, None) => Err(no_token(url, "a broker rejected the token that was just issued")),
         }
     }
 
@@ -161,7 +162,7 @@ fn ask(config: &SecurityConfig, url: &str) -> Result<Granted, ClientError> {
             no_token(url, reason)
         });
     }
-    let text = checked(body["access_token"].as_str().ok_or_else(|| no_token(url, "its answer has no access_token"))?, url)?;
+    let text = checked(body["access_token"].as_str().ok_or_else(|| no_token(url, "the response has no access_token"))?, url)?;
     Ok(Granted { life: life(&body["expires_in"], text.reveal()).unwrap_or(LIFE_UNKNOWN), text, asked_at })
 }
 
@@ -179,11 +180,7 @@ fn life(expires_in: &Value, token: &str) -> Option<Duration> {
 fn checked(text: &str, from: &str) -> Result<Password, ClientError> {
     let text = text.trim();
     let is_token = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte));
-    if is_token {
-        Ok(Password::new(text))
-    } else {
-        Err(no_token(from, "that is no token, which is one word of letters, digits and -._~+/="))
-    }
+    if is_token { Ok(Password::new(text)) } else { Err(no_token(from, "invalid token: expected only letters, digits and -._~+/=")) }
 }
 
 fn form_encoded(text: &str) -> String {

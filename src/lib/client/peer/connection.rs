@@ -234,7 +234,7 @@ async fn read_frame(socket: &TcpStream, inbox: &mut BytesMut, bytes_max: usize, 
             None => 4 - inbox.len(),
             Some(prefix) => {
                 let len = usize::try_from(i32::from_be_bytes(*prefix)).ok().filter(|len| *len <= bytes_max);
-                let len = len.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a frame that is no frame"))?;
+                let len = len.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid frame size"))?;
                 if 4 + len <= inbox.len() {
                     inbox.advance(4);
                     return Ok(inbox.split_to(len).freeze());

@@ -63,16 +63,16 @@ pub enum Refused {
     #[error("the cluster secrets differ")]
     Secret,
     /// It is of another cluster.
-    #[error("it belongs to another cluster")]
+    #[error("the nodes belong to different clusters")]
     Cluster,
     /// It wanted another node.
-    #[error("another node listens there")]
+    #[error("the address belongs to a different node")]
     Node,
     /// It says that it is the node that it called.
-    #[error("both have the same node id")]
+    #[error("both nodes have the same node id")]
     Same,
     /// It speaks another version of the handshake.
-    #[error("it speaks another version of the protocol between nodes")]
+    #[error("the inter-broker protocol versions differ")]
     Version,
 }
 
@@ -99,7 +99,7 @@ pub enum PeerError {
     #[error("the address of node {0} is not known")]
     NoAddress(BrokerId),
     /// The connection could not be made; `refused` is true where the machine is there and no process listens.
-    #[error("connecting to {address}: {source}")]
+    #[error("cannot connect to {address}: {source}")]
     Connect {
         /// Where.
         address: String,
@@ -110,19 +110,19 @@ pub enum PeerError {
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
     /// The other side did not answer in time.
-    #[error("no answer in time")]
+    #[error("timed out waiting for a response")]
     TimedOut,
     /// We or the other side refused.
-    #[error("refused: {0}")]
+    #[error("handshake rejected: {0}")]
     Refused(#[from] Refused),
     /// What came is no message of the handshake, or no answer to the request.
-    #[error("the other side sent something else: {0}")]
+    #[error("the peer sent a malformed message: {0}")]
     Malformed(#[from] DecodeError),
     /// The connection ended before the answer came.
-    #[error("the connection ended")]
+    #[error("the connection was closed")]
     Ended,
     /// Too much waits on this connection already.
-    #[error("too many messages wait for node {0}")]
+    #[error("too many messages are queued for node {0}")]
     Busy(BrokerId),
 }
 

@@ -39,8 +39,11 @@ impl Sender {
             match answer {
                 Some(answer) => self.on_partition(&tp, batch, answer, &endpoints),
                 None if acked => {
-                    let failure =
-                        ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, Some("the answer leaves it out".to_owned()));
+                    let failure = ClientError::broker(
+                        tp.to_string(),
+                        ErrorCode::UnknownServerError,
+                        Some("missing from the broker's response".to_owned()),
+                    );
                     self.again(&tp, batch, failure, true);
                 }
                 None => self.stored(&tp, batch, Stored { base_offset: None, append_time: None }),

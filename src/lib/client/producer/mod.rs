@@ -277,7 +277,7 @@ impl Producer {
     }
 
     fn transactions(&self) -> Result<&Arc<Transactions>, ClientError> {
-        self.transactions.as_ref().ok_or(ClientError::Usage("only a producer with a transactional id has transactions"))
+        self.transactions.as_ref().ok_or(ClientError::Usage("cannot use transactions: the producer has no transactional id"))
     }
 
     /// Flushes and ends the background work. A transaction that is open is aborted.

@@ -474,7 +474,7 @@ impl Sender {
     fn takes_codec(&self, connection: &Connection) -> Result<(), ClientError> {
         let is_zstd = matches!(self.accumulator.config.compression, Codec::Zstd(_));
         if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_VERSION {
-            return Err(connection.lacks("zstd (Kafka 2.1 does)".to_owned()));
+            return Err(connection.lacks("zstd (requires Kafka 2.1 or later)".to_owned()));
         }
         Ok(())
     }
@@ -519,9 +519,9 @@ impl Sender {
         match leader {
             None => Some(ClientError::NoLeader { tp: tp.clone() }),
             Some(leader) => self.links.get(&leader)?.failure.as_ref().map(ClientError::again).or_else(|| {
-                let why = "none is given; brokers need a controller for that, and enable.idempotence=false does without".to_owned();
+                let why = "brokers need a controller to allocate one; set enable.idempotence=false to produce without it".to_owned();
                 let is_missing = self.transactions.is_none() && matches!(self.identity, IdentityState::Asked);
-                is_missing.then(|| ClientError::broker("a producer id", ErrorCode::RequestTimedOut, Some(why)))
+                is_missing.then(|| ClientError::broker("cannot get a producer id", ErrorCode::RequestTimedOut, Some(why)))
             }),
         }
     }
@@ -581,7 +581,7 @@ impl Sender {
             return;
         }
         let why = self.cut_off(tp, leader, now).or_else(|| lane.refusal.as_ref().map(ClientError::again));
-        let what = why.map_or_else(|| format!("storing records in {tp}"), |why| format!("{why}, so storing records in {tp}"));
+        let what = why.map_or_else(|| format!("producing to {tp}"), |why| format!("{why}, so producing to {tp}"));
         let error = ClientError::Timeout { what, after: limit, setting: "delivery.timeout.ms" };
         self.fail_lane(tp, now.checked_sub(limit), &error);
     }

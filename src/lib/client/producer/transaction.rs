@@ -142,7 +142,7 @@ impl Transactions {
                 return Err(error.again());
             }
             if state.open {
-                return Err(ClientError::Usage("the transaction before has to be ended first"));
+                return Err(ClientError::Usage("a transaction is already open; commit or abort it first"));
             }
             state.stale
         };
@@ -245,7 +245,7 @@ impl Transactions {
     pub(super) fn stored_in(&self, tp: &TopicPartition) {
         let Some(id) = self.client.cluster().topic_id(&tp.topic) else { return };
         if *self.state().topics.entry(tp.topic.clone()).or_insert(id) != id {
-            let why = "its topic was deleted with records of this transaction, and made again".to_owned();
+            let why = "the topic was deleted and recreated after this transaction wrote to it".to_owned();
             self.fail(&ClientError::broker(tp.to_string(), ErrorCode::InconsistentTopicId, Some(why)));
         }
     }

@@ -23,9 +23,9 @@ const KEY_PASSWORD: &str = "ssl.key.password";
 /// The label of a key with a password (RFC 7468, section 11).
 const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY-----";
 const OTHER_KIND: &str =
-    "it is neither PEM, PKCS #12 nor JKS; `keytool -importkeystore -deststoretype PKCS12` makes one of Java's other stores";
-const ODD_KEY: &str = "its key is of a kind that klog does not have: RSA has 2048 to 4096 bits, EC is on P-256 or P-384";
-const OLD_CIPHER: &str = "its key is encrypted in a way that klog does not have; `openssl pkcs8 -topk8 -in FILE` writes it anew";
+    "not a PEM, PKCS #12 or JKS file; convert other Java keystores with 'keytool -importkeystore -deststoretype PKCS12'";
+const ODD_KEY: &str = "unsupported private key: RSA keys must have 2048 to 4096 bits, and EC keys must use P-256 or P-384";
+const OLD_CIPHER: &str = "unsupported private key encryption; convert the key with 'openssl pkcs8 -topk8 -in FILE'";
 
 type Certificates = Vec<CertificateDer<'static>>;
 
@@ -72,13 +72,13 @@ impl TrustStore {
     /// Fails, with the file's name, where there is nobody.
     pub(crate) fn read(&self) -> io::Result<Trusted> {
         let (certificates, place) = match &self.source {
-            None => (rustls_native_certs::load_native_certs().certs, "the system's store (ssl.ca.location names another)"),
+            None => (rustls_native_certs::load_native_certs().certs, "the system truststore (override it with ssl.ca.location)"),
             Some(StoreSource::File(folder)) if Path::new(folder).is_dir() => {
                 (rustls_native_certs::load_certs_from_paths(None, Some(Path::new(folder))).certs, folder.as_str())
             }
             Some(source) => (self.certificates(source).map_err(|reason| bad(reason, source.name()))?, source.name()),
         };
-        Trusted::of(certificates).ok_or_else(|| bad("there is no certificate in it that can be used", place))
+        Trusted::of(certificates).ok_or_else(|| bad("no usable certificate found", place))
     }
 
     /// As in Java, those who vouch for a key of the store are not trusted for that: one file may be key store and trust store.
@@ -117,10 +117,9 @@ impl KeyStore {
         };
         let key = trust::provider().key_provider.load_private_key(key).map_err(|_| failed(ODD_KEY.to_owned()))?;
         // rustls would look at that itself, but not in a certificate of version 1.
-        let own =
-            certificates.first().and_then(|der| trust::parsed(der)).ok_or_else(|| failed("there is no certificate in it".to_owned()))?;
+        let own = certificates.first().and_then(|der| trust::parsed(der)).ok_or_else(|| failed("no certificate found".to_owned()))?;
         if key.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
-            return Err(failed(format!("its first certificate is not that of the key in {}", holder.name())));
+            return Err(failed(format!("the first certificate does not match the private key in {}", holder.name())));
         }
         Ok(Some(CertifiedKey::new(certificates, key)))
     }
@@ -157,7 +156,7 @@ impl KeyStore {
     }
 
     fn pem_key(&self, holder: &StoreSource) -> Result<PrivateKeyDer<'static>, String> {
-        let no_key = || "there is no key in PEM in it".to_owned();
+        let no_key = || "no PEM private key found".to_owned();
         let Content::Pem(pem) = holder.read()? else { return Err(no_key()) };
         if let Ok(key) = PrivateKeyDer::from_pem_slice(pem.as_bytes()) {
             return Ok(key);
@@ -174,8 +173,8 @@ impl KeyStore {
 
     fn key_is_locked(&self) -> String {
         match self.key_password {
-            Some(_) => format!("{KEY_PASSWORD} is not the password of its key"),
-            None => format!("its key has a password, which {KEY_PASSWORD} has to say"),
+            Some(_) => format!("cannot decrypt the private key: wrong {KEY_PASSWORD}"),
+            None => format!("the private key is encrypted; set {KEY_PASSWORD}"),
         }
     }
 }
@@ -189,7 +188,7 @@ impl StoreSource {
     fn name(&self) -> &str {
         match self {
             StoreSource::File(path) => path,
-            StoreSource::Text(_) => "the PEM in a property",
+            StoreSource::Text(_) => "inline PEM property",
         }
     }
 
@@ -247,9 +246,9 @@ fn store_around(hidden_key: &[u8]) -> der::Result<Vec<u8>> {
 
 /// `setting` is that of the password.
 fn jks_entries<'a>(file: &'a [u8], password: Option<&Password>, setting: &str) -> Result<Vec<jks::Entry<'a>>, String> {
-    let entries = jks::entries(file).ok_or("it begins as a store in JKS, and is cut short or damaged")?;
+    let entries = jks::entries(file).ok_or("the JKS file is truncated or corrupt")?;
     match password {
-        Some(password) if !jks::is_sealed_with(file, password.reveal()) => Err(format!("{setting} is not its password")),
+        Some(password) if !jks::is_sealed_with(file, password.reveal()) => Err(format!("wrong {setting}")),
         Some(_) | None => Ok(entries),
     }
 }
@@ -258,9 +257,9 @@ fn jks_entries<'a>(file: &'a [u8], password: Option<&Password>, setting: &str) -
 fn pkcs12_failure(error: &Pkcs12Error, password: Option<&Password>, setting: &str) -> String {
     use Pkcs12Error::{MacError, Pkcs5Error, UnpadError};
     match (error, password) {
-        (MacError(_) | Pkcs5Error(_) | UnpadError, Some(_)) => format!("{setting} is not its password"),
-        (MacError(_) | Pkcs5Error(_) | UnpadError, None) => format!("it has a password, which {setting} has to say"),
-        (error, _) => format!("it cannot be read as PKCS #12 ({error}); `openssl pkcs12 -nodes -in FILE` writes it as PEM"),
+        (MacError(_) | Pkcs5Error(_) | UnpadError, Some(_)) => format!("wrong {setting}"),
+        (MacError(_) | Pkcs5Error(_) | UnpadError, None) => format!("the file is password-protected; set {setting}"),
+        (error, _) => format!("cannot read the file as PKCS #12 ({error}); convert it to PEM with 'openssl pkcs12 -nodes -in FILE'"),
     }
 }
 
@@ -268,9 +267,12 @@ fn pkcs12_failure(error: &Pkcs12Error, password: Option<&Password>, setting: &st
 fn only_key<T>(mut keys: Vec<(&str, T)>) -> Result<T, String> {
     if 1 < keys.len() {
         let names: Vec<&str> = keys.iter().map(|(name, _)| *name).collect();
-        return Err(format!("it has several keys ({}); `keytool -importkeystore -srcalias NAME` makes a store of one", names.join(", ")));
+        return Err(format!(
+            "found several private keys ({}); extract one with 'keytool -importkeystore -srcalias NAME'",
+            names.join(", ")
+        ));
     }
-    keys.pop().map(|(_, key)| key).ok_or_else(|| "there is no key in it: is it a trust store?".to_owned())
+    keys.pop().map(|(_, key)| key).ok_or_else(|| "no private key found; is this a truststore?".to_owned())
 }
 
 #[cfg(test)]
@@ -315,15 +317,15 @@ mod tests {
             ("ca.der", "", CA),
             ("trust.jks", "store-pw", CA),
             ("trust.jks", "", CA),
-            ("trust.jks", "other", Err("trust.jks: ssl.truststore.password is not its password")),
+            ("trust.jks", "other", Err("trust.jks: wrong ssl.truststore.password")),
             ("trust.p12", "store-pw", CA),
-            ("trust.p12", "", Err("it has a password, which ssl.truststore.password has to say")),
-            ("trust.p12", "other", Err("ssl.truststore.password is not its password")),
+            ("trust.p12", "", Err("the file is password-protected; set ssl.truststore.password")),
+            ("trust.p12", "other", Err("wrong ssl.truststore.password")),
             ("trust-openssl.p12", "", CA),
             // Not the authority, which is in them too.
             ("client.jks", "store-pw", Ok(&["client"])),
             ("client.p12", "store-pw", Ok(&["client"])),
-            ("client-key.pem", "", Err("there is no certificate in it")),
+            ("client-key.pem", "", Err("no usable certificate found")),
         ] {
             let store = TrustStore { source: file(name), password: password(given) };
             check(store.read().map(|trusted| trusted.certificates), expected, name);
@@ -334,7 +336,7 @@ mod tests {
     fn those_of_a_folder_are_trusted() {
         let folder = tempfile::tempdir().expect("a folder");
         let store = TrustStore { source: Some(StoreSource::File(folder.path().display().to_string())), password: None };
-        check(store.read().map(|trusted| trusted.certificates), Err("there is no certificate in it"), "empty");
+        check(store.read().map(|trusted| trusted.certificates), Err("no usable certificate found"), "empty");
         std::os::unix::fs::symlink(path("ca.pem"), folder.path().join("ca.crt")).expect("links");
         check(store.read().map(|trusted| trusted.certificates), Ok(&["ca"]), "with one");
     }
@@ -345,25 +347,25 @@ mod tests {
         for (name, key, of_store, of_key, expected) in [
             ("client.p12", "", "store-pw", "", CHAIN),
             ("client.p12", "", "", "store-pw", CHAIN),
-            ("client.p12", "", "other", "", Err("ssl.keystore.password is not its password")),
+            ("client.p12", "", "other", "", Err("wrong ssl.keystore.password")),
             ("client-openssl.p12", "", "störe-pw", "", CHAIN),
             ("client-legacy.p12", "", "störe-pw", "", CHAIN),
             ("client.jks", "", "store-pw", "key-pw", CHAIN),
-            ("client.jks", "", "store-pw", "", Err("its key has a password, which ssl.key.password has to say")),
-            ("client.jks", "", "store-pw", "other", Err("ssl.key.password is not the password of its key")),
-            ("client.jks", "", "other", "key-pw", Err("ssl.keystore.password is not its password")),
-            ("two.jks", "", "store-pw", "", Err("it has several keys")),
-            ("trust.jks", "", "store-pw", "", Err("is it a trust store?")),
+            ("client.jks", "", "store-pw", "", Err("the private key is encrypted; set ssl.key.password")),
+            ("client.jks", "", "store-pw", "other", Err("wrong ssl.key.password")),
+            ("client.jks", "", "other", "key-pw", Err("wrong ssl.keystore.password")),
+            ("two.jks", "", "store-pw", "", Err("found several private keys")),
+            ("trust.jks", "", "store-pw", "", Err("is this a truststore?")),
             ("client.pem", "client-locked.pem", "", "key-pw", Ok(&["client"])),
             ("client.pem", "client-locked-des.pem", "", "key-pw", Ok(&["client"])),
             ("client.pem", "client-locked-java.pem", "", "key-pw", Ok(&["client"])),
-            ("client.pem", "client-locked-java.pem", "", "other", Err("ssl.key.password is not the password of its key")),
-            ("client.pem", "client-locked.pem", "", "", Err("client-locked.pem: its key has a password")),
+            ("client.pem", "client-locked-java.pem", "", "other", Err("wrong ssl.key.password")),
+            ("client.pem", "client-locked.pem", "", "", Err("client-locked.pem: the private key is encrypted")),
             ("client.pem", "client-locked-old.pem", "", "key-pw", Err("openssl pkcs8 -topk8")),
             ("old.pem", "localhost-key.pem", "", "", Ok(&["old"])),
-            ("old.pem", "client-key.pem", "", "", Err("its first certificate is not that of the key")),
-            ("client.pem", "", "", "", Err("client.pem: there is no key in PEM in it")),
-            ("client-key.pem", "", "", "", Err("there is no certificate in it")),
+            ("old.pem", "client-key.pem", "", "", Err("the first certificate does not match the private key")),
+            ("client.pem", "", "", "", Err("client.pem: no PEM private key found")),
+            ("client-key.pem", "", "", "", Err("no certificate found")),
         ] {
             let store = KeyStore { source: file(name), key: file(key), password: password(of_store), key_password: password(of_key) };
             check(own(&store), expected, &format!("{name} {key} {of_store} {of_key}"));
