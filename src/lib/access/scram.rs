@@ -14,7 +14,9 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
+use pbkdf2::pbkdf2_hmac_array;
 use sha2::{Digest as _, Sha256, Sha512};
+use subtle::ConstantTimeEq as _;
 
 /// The header that says that no channel is bound, which is all that Kafka's clients send.
 const NO_BINDING: &str = "n,,";
@@ -64,18 +66,18 @@ impl Mechanism {
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.number() == number)
     }
 
-    /// RFC 5802's `Hi`: the password, salted and stretched.
+    /// RFC 5802's `Hi`: PBKDF2 with this mechanism's HMAC, and an output of one digest length.
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         match self {
-            Mechanism::Sha256 => salted_with::<Hmac<Sha256>>(password.as_bytes(), salt, iterations),
-            Mechanism::Sha512 => salted_with::<Hmac<Sha512>>(password.as_bytes(), salt, iterations),
+            Mechanism::Sha256 => pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, iterations).to_vec(),
+            Mechanism::Sha512 => pbkdf2_hmac_array::<Sha512, 64>(password.as_bytes(), salt, iterations).to_vec(),
         }
     }
 
     pub(super) fn mac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
         match self {
-            Mechanism::Sha256 => mac_with(&keyed::<Hmac<Sha256>>(key), &[message]),
-            Mechanism::Sha512 => mac_with(&keyed::<Hmac<Sha512>>(key), &[message]),
+            Mechanism::Sha256 => mac_with::<Hmac<Sha256>>(key, message),
+            Mechanism::Sha512 => mac_with::<Hmac<Sha512>>(key, message),
         }
     }
 
@@ -93,34 +95,19 @@ impl fmt::Display for Mechanism {
     }
 }
 
-fn keyed<M: KeyInit>(key: &[u8]) -> M {
-    M::new_from_slice(key).expect("HMAC takes keys of any length")
-}
-
-fn mac_with<M: Mac + Clone>(keyed: &M, parts: &[&[u8]]) -> Vec<u8> {
-    let mut mac = keyed.clone();
-    parts.iter().for_each(|part| mac.update(part));
+fn mac_with<M: Mac + KeyInit>(key: &[u8], message: &[u8]) -> Vec<u8> {
+    let mut mac = <M as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length");
+    mac.update(message);
     mac.finalize().into_bytes().to_vec()
-}
-
-fn salted_with<M: Mac + KeyInit + Clone>(password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
-    let keyed = keyed::<M>(password);
-    let mut last = mac_with(&keyed, &[salt, &1u32.to_be_bytes()]);
-    let mut sum = last.clone();
-    for _ in 1..iterations {
-        last = mac_with(&keyed, &[&last]);
-        sum = xor(&sum, &last);
-    }
-    sum
 }
 
 fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
     a.iter().zip(b).map(|(a, b)| a ^ b).collect()
 }
 
-/// Whether both are the same, in a time that does not tell where they differ.
+/// Constant-time equality. Only a difference in length returns early.
 pub(super) fn is_same(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
+    a.ct_eq(b).into()
 }
 
 /// What a server keeps of a password: enough to know it again, not enough to log in with.
@@ -353,6 +340,13 @@ mod tests {
         assert_eq!(proof.check(&verdict), Ok(()));
         assert_eq!(proof.check("v=AAAA"), Err(ScramError::Server));
         assert_eq!(proof.check("e=other-error"), Err(ScramError::Refused("other-error".to_owned())));
+    }
+
+    /// The expected value is from Python's `hashlib.pbkdf2_hmac`. RFC 7677 has an example only for SHA-256.
+    #[test]
+    fn sha512_salted_password_matches_a_known_value() {
+        let expected = "LP46HBUWYrHqSdE/WVZ0ocZmrdcN8V09AiVOmQWZOHgmHadAf9EcL+5LCjDfUVSxp1L4ahM4Dd1L3Zp8lY7HaQ==";
+        assert_eq!(STANDARD.encode(Mechanism::Sha512.salted("pencil", b"salt", 4096)), expected);
     }
 
     /// What the server makes of a client with that name and password; it knows `a,=b` with `right`.
