@@ -180,6 +180,11 @@ fn attribute<'a>(message: &'a str, name: &str) -> Option<&'a str> {
     attributes(message).find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
+/// RFC 5802, section 5.1: `m` marks a mandatory extension, and authentication must fail if any message contains it.
+fn reject_reserved(message: &str) -> Result<(), ScramError> {
+    if attribute(message, "m").is_some() { Err(ScramError::Malformed("reserved attribute 'm'")) } else { Ok(()) }
+}
+
 /// A client on its way to prove its password.
 pub struct ClientExchange {
     mechanism: Mechanism,
@@ -199,6 +204,7 @@ impl ClientExchange {
 
     /// Answers the server's first message, and gives what its last one has to be.
     pub fn answer(self, server_first: &str) -> Result<(String, ServerProof), ScramError> {
+        reject_reserved(server_first)?;
         if let Some(reason) = attribute(server_first, "e") {
             return Err(ScramError::Refused(reason.to_owned()));
         }
@@ -229,6 +235,7 @@ pub struct ServerProof(Vec<u8>);
 impl ServerProof {
     /// Checks the server's last message.
     pub fn check(&self, server_last: &str) -> Result<(), ScramError> {
+        reject_reserved(server_last)?;
         if let Some(reason) = attribute(server_last, "e") {
             return Err(ScramError::Refused(reason.to_owned()));
         }
@@ -251,6 +258,7 @@ pub struct ClientFirst {
 impl ClientFirst {
     /// Reads it.
     pub fn read(message: &str) -> Result<ClientFirst, ScramError> {
+        reject_reserved(message)?;
         let malformed = || ScramError::Malformed("client's first message");
         let mut parts = message.splitn(3, ',');
         let (Some(binding), Some(acts_for), Some(bare)) = (parts.next(), parts.next(), parts.next()) else { return Err(malformed()) };
@@ -295,6 +303,7 @@ impl ServerExchange {
 
     /// Checks the client's proof, and gives the server's own.
     pub fn finish(self, client_last: &str) -> Result<String, ScramError> {
+        reject_reserved(client_last)?;
         let malformed = || ScramError::Malformed("client's last message");
         let (last_bare, proof) = client_last.rsplit_once(",p=").ok_or_else(malformed)?;
         let proof = STANDARD.decode(proof).map_err(|_| malformed())?;
@@ -368,6 +377,34 @@ mod tests {
             assert!(known.is_of(mechanism, "right") && !known.is_of(mechanism, "wrong"));
             assert!(!format!("{known:?}").contains("salt"));
         }
+    }
+
+    #[test]
+    fn reserved_attribute_is_rejected_at_every_position_of_every_message() {
+        fn check_positions(valid: &str, receive: impl Fn(&str) -> Result<(), ScramError>) {
+            assert_eq!(receive(valid), Ok(()), "{valid}");
+            for position in 0..=valid.split(',').count() {
+                let mut parts: Vec<&str> = valid.split(',').collect();
+                parts.insert(position, "m=x");
+                let message = parts.join(",");
+                assert_eq!(receive(&message), Err(ScramError::Malformed("reserved attribute 'm'")), "{message}");
+            }
+        }
+
+        // `m=` inside a value, or at the end of an extension's name, is not the attribute.
+        let client = || ClientExchange::begin(Mechanism::Sha256, "m=,m=", "p", "m=", ",realm=x");
+        let client_first = client().1;
+        let first = ClientFirst::read(&client_first).expect("a valid message");
+        let known = credential(Mechanism::Sha256, "p", b"salt");
+        let server = || ServerExchange::begin(Mechanism::Sha256, &first, known.clone(), "def");
+        let server_first = server().1;
+        let (client_last, proof) = client().0.answer(&server_first).expect("a valid message");
+        let server_last = server().0.finish(&client_last).expect("the right password");
+
+        check_positions(&client_first, |message| ClientFirst::read(message).map(drop));
+        check_positions(&server_first, |message| client().0.answer(message).map(drop));
+        check_positions(&client_last, |message| server().0.finish(message).map(drop));
+        check_positions(&server_last, |message| proof.check(message));
     }
 
     #[test]
