@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 mod admin;
 mod aside;
+mod backoff;
 mod config;
 mod connection;
 mod consumer;
@@ -60,6 +61,7 @@ pub use together::{together, try_together};
 use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
+use backoff::{backoff, exponential};
 pub(crate) use connection::Connection;
 use coordinator::Coordinated;
 
@@ -582,11 +584,6 @@ impl Dials<'_> {
     }
 }
 
-/// The wait before try number `attempt` + 1: doubling from `first` up to `max`.
-pub(crate) fn backoff(first: Duration, max: Duration, attempt: u32) -> Duration {
-    first.saturating_mul(1 << attempt.min(16)).min(max)
-}
-
 /// A server of `bootstrap.servers` with Kafka's port where it names none. The protocol before it, as services show it, is passed over:
 /// [`ClientConfig::new`] has seen that.
 pub fn with_port(server: &str) -> String {
@@ -652,13 +649,6 @@ mod tests {
             client.metadata_once(Topics::None, false).await.expect("is answered");
         }
         assert_eq!(brokers.map(|broker| broker.heard(ApiKey::Metadata)), [1, 1]);
-    }
-
-    #[test]
-    fn waits_double_up_to_the_most() {
-        let ms = Duration::from_millis;
-        let waits: Vec<Duration> = (0..5).map(|attempt| backoff(ms(100), ms(1000), attempt)).collect();
-        assert_eq!(waits, [ms(100), ms(200), ms(400), ms(800), ms(1000)]);
     }
 
     #[tokio::test]

@@ -77,9 +77,10 @@ impl Admin {
         request: &R,
         code: fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        let (until, rest) = (Instant::now() + self.patience, self.client.config().retry_backoff);
+        let until = Instant::now() + self.patience;
         let mut refusal = None;
         loop {
+            let rest = self.client.config().retry_delay();
             let left = until.saturating_duration_since(Instant::now());
             let answered = Admin::ask(self.client.clone(), broker, request.clone(), left).await;
             match answered.and_then(|response| ClientError::check(|| format!("broker {broker}"), code(&response), None).map(|()| response))

@@ -406,7 +406,7 @@ impl Group {
                 break;
             }
             self.client.ask_others();
-            tokio::time::sleep(self.client.config().retry_backoff).await;
+            tokio::time::sleep(self.client.config().retry_delay()).await;
             cluster = self.client.metadata(Topics::Named(&names)).await?;
         }
         let count = |name: &TopicName| cluster.topics.get(name).map_or(0, |topic| topic.partitions.len());
@@ -450,7 +450,7 @@ impl Group {
         loop {
             // The first that fails may have taken most of the session.
             let interval = self.board.config.heartbeat_interval;
-            tokio::time::sleep(if failures == 1 { interval.min(self.client.config().retry_backoff) } else { interval }).await;
+            tokio::time::sleep(if failures == 1 { interval.min(self.client.config().retry_delay()) } else { interval }).await;
             if self.board.is_away(&self.board.state()) {
                 return self.pause().await;
             }

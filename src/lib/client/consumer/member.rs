@@ -18,7 +18,7 @@ use super::pace::Pace;
 use super::reading::Board;
 use super::{Event, Position};
 use crate::client::admin::Membership;
-use crate::client::{Client, ClientError, Lane, Target, Topics, backoff};
+use crate::client::{Client, ClientError, Lane, Target, Topics, exponential};
 use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseTopicPartition,
@@ -211,7 +211,7 @@ impl Member {
         if unknown && self.target.is_none() {
             // A topic that was made a moment ago: the metadata will have it.
             self.target = Some(target);
-            tokio::time::sleep(self.client.config().retry_backoff).await;
+            tokio::time::sleep(self.client.config().retry_delay()).await;
         }
         Ok(())
     }
@@ -327,7 +327,7 @@ impl Member {
     /// over. How long that lasts brokers do not say; the interval is a part of it. After each failure it is twice as long, for the way may be slow.
     fn patience(&self) -> Duration {
         let first = if self.epoch.is_some() { ANSWERED_WITHIN.max(2 * self.interval) } else { Duration::MAX };
-        backoff(first, Duration::MAX, self.failures)
+        exponential(first, Duration::MAX, self.failures)
     }
 
     /// Everything, where the coordinator may not know it; otherwise only what it has to hear.

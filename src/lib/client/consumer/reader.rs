@@ -19,7 +19,7 @@ use super::session::{Ask, Asked, Session};
 use super::{Event, Fetched, Position};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
-use crate::client::{Admin, Client, ClientError, ConsumerConfig, Isolation, Lane, OffsetReset, OffsetSpec, Target, backoff};
+use crate::client::{Admin, Client, ClientError, ConsumerConfig, Isolation, Lane, OffsetReset, OffsetSpec, Target, backoff, exponential};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid, WallMs, limits};
 use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
 use crate::wire::error::ErrorCode;
@@ -151,7 +151,7 @@ impl Reader {
         }
         drop(state);
         for (misses, sought) in sought {
-            let patience = backoff(SEEK_FIRST_MAX, self.client.config().request_timeout, misses);
+            let patience = exponential(SEEK_FIRST_MAX, self.client.config().request_timeout, misses);
             let (client, board) = (self.client.clone(), Arc::clone(&self.board));
             self.tasks.spawn(async move { Done::Found(find(&client, &board, patience, sought).await) });
         }
@@ -305,7 +305,7 @@ impl Reader {
         let mut names: Vec<TopicName> = self.board.state().partitions.keys().map(|tp| tp.topic.clone()).collect();
         names.dedup();
         let client = self.client.clone();
-        let wait = client.config().retry_backoff;
+        let wait = client.config().retry_delay();
         self.tasks.spawn(async move {
             let answer = client.metadata_once(crate::client::Topics::Named(&names), false).await;
             // A failure shows again with the next look; what counts is that it is not asked in a tight loop.
@@ -358,7 +358,7 @@ impl Reader {
                     && (waits_for_ever || !matches!(error, ClientError::NoBroker { .. })) =>
             {
                 reading.misses = reading.misses.saturating_add(1);
-                reading.not_before = Some(now + self.client.config().retry_backoff);
+                reading.not_before = Some(now + self.client.config().retry_delay());
                 reading.failed_now(error);
                 drop(state);
                 // Whoever said who leads may know no better.
@@ -368,7 +368,7 @@ impl Reader {
             Err(ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
                 if now.duration_since(*reading.missing_since.get_or_insert(now)) < MISSING_MAX =>
             {
-                reading.not_before = Some(now + self.client.config().retry_backoff);
+                reading.not_before = Some(now + self.client.config().retry_delay());
             }
             Err(error) => {
                 drop(state);
@@ -520,7 +520,7 @@ impl Reader {
                 if !self.client.learn_leader(&tp, leader.leader_id, leader.leader_epoch, endpoints) {
                     self.refresh_wanted = true;
                 }
-                let wait = self.client.config().retry_backoff;
+                let wait = self.client.config().retry_delay();
                 if let Some(reading) = self.board.state().partitions.get_mut(&tp).filter(|reading| reading.token == asked.token) {
                     reading.not_before = Some(Instant::now() + wait);
                 }

@@ -271,7 +271,7 @@ impl Sender {
                     continue;
                 }
                 self.refresh_wanted = true;
-                wake_at = wake_at.min(now + self.client.config().retry_backoff);
+                wake_at = wake_at.min(now + self.client.config().retry_delay());
                 continue;
             };
             let Some(in_flight) = self.open_link(leader) else {
@@ -552,7 +552,7 @@ impl Sender {
         self.refreshing = true;
         let client = self.client.clone();
         let accumulator = Arc::clone(&self.accumulator);
-        let wait = client.config().retry_backoff;
+        let wait = client.config().retry_delay();
         self.tasks.spawn(async move {
             let names: Vec<TopicName> = lock(&accumulator.topics).keys().cloned().collect();
             // A failure shows again with the next batch; what counts is that it is not asked in a tight loop.
