@@ -5,59 +5,61 @@ use std::time::Duration;
 use super::security::SecurityConfig;
 use crate::config::items;
 
-/// Settings of a client. Times are Kafka's milliseconds as [`Duration`]s; every default is Kafka's unless it says otherwise.
+/// Client configuration. Set the fields directly, or by Kafka property name with [`ClientConfig::set`].
+///
+/// Defaults match Kafka's unless a field says otherwise.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientConfig {
-    /// `bootstrap.servers`: `host:port` each, 9092 where no port is given.
+    /// `bootstrap.servers`: addresses as `host:port`. The port defaults to 9092.
     pub bootstrap_servers: Vec<String>,
-    /// `client.id`: the name that brokers log.
+    /// `client.id`: identifies the client in broker logs and quotas. Default: `klog`.
     pub client_id: String,
-    /// `client.rack`: leaders may name a replica in the same rack to read from (KIP-392), and the coordinator of a group is told.
+    /// `client.rack`: enables fetching from a replica in the same rack (KIP-392). Also sent to the group coordinator.
     pub rack: String,
-    /// `request.timeout.ms`: how long a request may wait without a sign of life from its broker.
+    /// `request.timeout.ms`: how long a request may wait while no data arrives from the broker.
     pub request_timeout: Duration,
-    /// `default.api.timeout.ms`: how long a call may take, all its tries together.
+    /// `default.api.timeout.ms`: the total time allowed for a call, including retries.
     pub api_timeout: Duration,
-    /// How long a question to a partition's leader is tried while there is none, or one that is silent. Shorter than Kafka's 60 s: a
-    /// person waits. `default.api.timeout.ms` sets it too. Where all brokers are far, the time for the way is added.
+    /// How long admin calls retry a partition whose leader is missing or unresponsive. Default: 4 s (Kafka: 60 s), extended on
+    /// high-latency networks. Setting the `default.api.timeout.ms` property also sets this field.
     pub leader_timeout: Duration,
-    /// `socket.connection.setup.timeout.ms`, for the connection and the first answer over it. Shorter than Kafka's 10 s: a person waits.
+    /// `socket.connection.setup.timeout.ms`: the timeout for connecting and for the first response. Default: 4 s (Kafka: 10 s).
     pub connect_timeout: Duration,
-    /// `socket.keepalive.enable`: an idle connection is probed each minute. On, as in Java.
+    /// `socket.keepalive.enable`: sends TCP keepalive probes after one idle minute. Default: true.
     pub keeps_alive: bool,
-    /// `reconnect.backoff.ms`: the first wait after a failed connect.
+    /// `reconnect.backoff.ms`: the delay after a failed connection attempt. It doubles with each failure, with up to 20 % jitter.
     pub reconnect_backoff: Duration,
-    /// `reconnect.backoff.max.ms`: the longest. Where the two contradict each other, the one that was set last counts.
+    /// `reconnect.backoff.max.ms`: the maximum reconnect delay. If the two properties conflict, the one set last wins.
     pub reconnect_backoff_max: Duration,
-    /// `retry.backoff.ms`: the first wait before a call is tried again.
+    /// `retry.backoff.ms`: the delay before the first retry. It doubles with each failure, with up to 20 % jitter.
     pub retry_backoff: Duration,
-    /// `retry.backoff.max.ms`: the longest.
+    /// `retry.backoff.max.ms`: the maximum retry delay. Set it equal to `retry_backoff` for a constant delay without jitter.
     pub retry_backoff_max: Duration,
-    /// `metadata.max.age.ms`: when metadata are asked for again though nothing failed.
+    /// `metadata.max.age.ms`: how often metadata is refreshed when no error forces a refresh.
     pub metadata_age_max: Duration,
-    /// `allow.auto.create.topics`: whether a producer that is to write to a missing topic may make it. Nothing else makes topics. Here false.
+    /// `allow.auto.create.topics`: whether a producer may auto-create a missing topic. Consumers never do. Default: false.
     pub allow_auto_create: bool,
-    /// How brokers are trusted, and the client by them.
+    /// TLS and SASL configuration.
     pub security: SecurityConfig,
-    /// What producers read.
+    /// Configuration of producers created from this client.
     pub producer: ProducerConfig,
-    /// What consumers read.
+    /// Configuration of consumers created from this client.
     pub consumer: ConsumerConfig,
 }
 
-/// How many replicas must have a batch before it counts as stored.
+/// The acknowledgements that a producer requires (`acks`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// No answer is awaited: every record counts as stored once it was sent.
+    /// `0`: a record counts as delivered once it is sent. The broker does not respond.
     None,
-    /// The leader.
+    /// `1`: the leader has appended the record.
     Leader,
-    /// Every replica in sync.
+    /// `all`: every in-sync replica has the record.
     All,
 }
 
 impl Acks {
-    /// The wire's number.
+    /// Returns the value used in the Kafka protocol.
     pub fn wire(self) -> i16 {
         match self {
             Acks::None => 0,
@@ -67,10 +69,10 @@ impl Acks {
     }
 }
 
-/// A codec of record batches, with its level where it has one.
+/// A compression codec for record batches, with an optional level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Codec {
-    /// As they are.
+    /// No compression.
     #[default]
     None,
     /// gzip, level 1 to 9.
@@ -83,83 +85,85 @@ pub enum Codec {
     Zstd(Option<i32>),
 }
 
-/// A way to choose partitions.
+/// The strategy that chooses a partition for records that do not specify one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
     /// By the murmur2 hash of the key, as Java's producer does; records without a key stick to one partition for a batch.
     Murmur2,
     /// By the CRC-32 of the key, as librdkafka's `consistent` does; no key counts as an empty one.
     Consistent,
-    /// The same, but records with an empty key or none are spread: `consistent_random`, the default of librdkafka and so of kcat.
+    /// Like `Consistent`, but spreads records with a null or empty key. This is `consistent_random`, the default of librdkafka and kcat.
     ConsistentRandom,
     /// By the FNV-1a hash of the key, as sarama and librdkafka's `fnv1a_random` do; records without a key are spread.
     Fnv1a,
-    /// At random, whatever the key.
+    /// Chooses a random partition for each record, ignoring the key.
     Random,
-    /// One partition for a batch, then another, whatever the key.
+    /// Fills a batch for one partition, then switches to another, ignoring the key.
     Sticky,
 }
 
-/// Settings of producers.
+/// Producer configuration. Defaults match Kafka's unless a field says otherwise.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProducerConfig {
     /// `acks`.
     pub acks: Acks,
-    /// `enable.idempotence`: no batch is stored twice, and order holds through retries. See [`ProducerConfig::is_idempotent`].
+    /// `enable.idempotence`: retries neither duplicate nor reorder records. See [`ProducerConfig::is_idempotent`].
     pub idempotence: bool,
     /// `compression.type`, with `:level`.
     pub compression: Codec,
-    /// `compression.gzip.level`, for where that names none.
+    /// `compression.gzip.level`: used if `compression` has no level.
     pub gzip_level: Option<i32>,
-    /// `compression.zstd.level`, likewise.
+    /// `compression.zstd.level`: used if `compression` has no level.
     pub zstd_level: Option<i32>,
-    /// `batch.size`: bytes of records that close a batch. Here 512 KiB; less for a topic that does not take so much.
+    /// `batch.size`: the size at which a batch is full. Default: 512 KiB, reduced automatically for topics with a lower limit.
     pub batch_bytes: usize,
-    /// `linger.ms`: how long an open batch waits for more records. `None`, the default here: 5 ms, and up to 100 while hundreds of partitions
-    /// are written at once, but a record that comes after a pause is sent at once. At most half of `delivery_timeout` counts.
+    /// `linger.ms`: how long a batch waits for more records, capped at half of `delivery_timeout`.
+    ///
+    /// The default, `None`, is adaptive: 5 ms, rising to 100 ms when hundreds of partitions are active. The first record after an idle
+    /// period is sent immediately.
     pub linger: Option<Duration>,
-    /// `buffer.memory`: bytes of records that wait to be stored. Here 64 MiB.
+    /// `buffer.memory`: the memory limit for unacknowledged records. Default: 64 MiB.
     pub buffer_bytes: usize,
-    /// `max.request.size`: the largest record. Here 100 MiB: the broker's own limit decides.
+    /// `max.request.size`: the maximum record size. Default: 100 MiB, so the broker's limit normally applies first.
     pub request_bytes_max: usize,
     /// `max.in.flight.requests.per.connection`: 1 to 5.
     pub in_flight_max: usize,
-    /// `delivery.timeout.ms`: from handing in a record to its outcome, counted anew whenever records before it are stored.
+    /// `delivery.timeout.ms`: the time allowed to deliver a record. The timer restarts whenever earlier records are acknowledged.
     pub delivery_timeout: Duration,
-    /// `retries`: how often a batch is tried again.
+    /// `retries`: the maximum number of retries for a batch.
     pub retries: u32,
     /// `partitioner`: for records without a partition.
     pub partitioner: Partitioner,
-    /// `partitioner.adaptive.partitioning.enable`: records that stick to a partition for a batch go less to those whose batches wait (KIP-794).
+    /// `partitioner.adaptive.partitioning.enable`: sticky partitioning avoids partitions that have a backlog (KIP-794).
     pub adaptive: bool,
     /// `transaction.timeout.ms`: how long a transaction may be open before the coordinator aborts it.
     pub transaction_timeout: Duration,
 }
 
-/// What happens at a position that is not there.
+/// What a consumer does if it has no committed offset, or its position is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     /// Read from the start of the log.
     Earliest,
-    /// Read what comes from now on.
+    /// Read from the end of the log.
     Latest,
-    /// Read what is at most that old (`by_duration:PT…`).
+    /// Read from the first record that is at most this old (`by_duration:PT…`).
     ByDuration(Duration),
-    /// Tell the caller.
+    /// Report an error.
     None,
 }
 
-/// Which records are seen.
+/// Which transactional records a consumer receives (`isolation.level`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// All, also those of open and aborted transactions.
+    /// All records, including those of open and aborted transactions.
     ReadUncommitted,
-    /// Those outside transactions and of committed ones, up to the first open one.
+    /// Non-transactional and committed records, up to the last stable offset.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// The wire's number.
+    /// Returns the value used in the Kafka protocol.
     pub fn wire(self) -> i8 {
         match self {
             Isolation::ReadUncommitted => 0,
@@ -168,29 +172,29 @@ impl Isolation {
     }
 }
 
-/// How the members of a group share partitions.
+/// A partition assignment strategy for classic consumer groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
     /// `range`: per topic, consecutive partitions.
     Range,
     /// `roundrobin`: all partitions in turn.
     RoundRobin,
-    /// `sticky`: balanced, and as before where it can be.
+    /// `sticky`: balanced, keeping existing assignments when possible.
     Sticky,
-    /// `cooperative-sticky`: the same, and members keep reading while partitions move (KIP-429).
+    /// `cooperative-sticky`: like `sticky`, but members keep consuming during a rebalance (KIP-429).
     CooperativeSticky,
 }
 
-/// How a member and its group's coordinator talk.
+/// The rebalance protocol (`group.protocol`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// Members join and sync, and one of them shares partitions out.
+    /// Members use JoinGroup and SyncGroup, and the group leader assigns partitions.
     Classic,
-    /// The coordinator shares partitions out, and members follow one by one (KIP-848).
+    /// The coordinator assigns partitions, and members reconcile incrementally (KIP-848).
     Consumer,
 }
 
-/// Settings of consumers.
+/// Consumer configuration. Defaults match Kafka's unless a field says otherwise.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerConfig {
     /// `group.id`.
@@ -199,8 +203,7 @@ pub struct ConsumerConfig {
     pub instance_id: Option<String>,
     /// `group.protocol`.
     pub group_protocol: GroupProtocol,
-    /// `group.remote.assignor`: who of the coordinator's assignors shares partitions out, with [`GroupProtocol::Consumer`]; `None`
-    /// leaves that to the coordinator.
+    /// `group.remote.assignor`: the server-side assignor for [`GroupProtocol::Consumer`]. `None` lets the coordinator choose.
     pub remote_assignor: Option<String>,
     /// `session.timeout.ms`.
     pub session_timeout: Duration,
@@ -210,24 +213,24 @@ pub struct ConsumerConfig {
     pub poll_interval_max: Duration,
     /// `partition.assignment.strategy`, the preferred one first.
     pub assignors: Vec<Assignor>,
-    /// `auto.offset.reset`. Here earliest.
+    /// `auto.offset.reset`. Default: earliest.
     pub offset_reset: OffsetReset,
-    /// `enable.auto.commit`: for whoever reads, who alone knows what is done; a [`Consumer`](super::Consumer) commits nothing by itself. Here
-    /// false.
+    /// `enable.auto.commit`: a value for the application to act on. A [`Consumer`](super::Consumer) never commits automatically, because
+    /// only the application knows which records it has processed. Default: false.
     pub auto_commit: bool,
-    /// `auto.commit.interval.ms`: how often, with `enable.auto.commit`.
+    /// `auto.commit.interval.ms`: how often the application should commit if `auto_commit` is set.
     pub auto_commit_interval: Duration,
     /// `fetch.min.bytes`.
     pub fetch_bytes_min: i32,
     /// `fetch.max.wait.ms`.
     pub fetch_wait_max: Duration,
-    /// `fetch.max.bytes`. Here 16 MiB.
+    /// `fetch.max.bytes`. Default: 16 MiB.
     pub fetch_bytes_max: i32,
-    /// `max.partition.fetch.bytes`. Here 4 MiB.
+    /// `max.partition.fetch.bytes`. Default: 4 MiB.
     pub partition_bytes_max: i32,
-    /// `queued.max.messages.kbytes` (librdkafka): fetched bytes that wait for the caller. Here 32 MiB.
+    /// `queued.max.messages.kbytes` (librdkafka): the limit on prefetched data. This field is in bytes. Default: 32 MiB.
     pub queued_bytes_max: usize,
-    /// `isolation.level`. Here read_committed.
+    /// `isolation.level`. Default: read_committed.
     pub isolation: Isolation,
     /// `check.crcs`.
     pub check_crcs: bool,
@@ -258,12 +261,12 @@ impl Default for ClientConfig {
 }
 
 impl ProducerConfig {
-    /// Whether idempotence is in force: acks other than all turn it off, as with Kafka's producer where it was not asked for.
+    /// Returns whether idempotence is in effect. It requires both `enable.idempotence=true` and `acks=all`.
     pub fn is_idempotent(&self) -> bool {
         self.idempotence && self.acks == Acks::All
     }
 
-    /// The codec with its level, whichever property has said that.
+    /// Returns the effective codec, with the level from `compression.type` or else from the codec's level property.
     pub fn codec(&self) -> Codec {
         match self.compression {
             Codec::Gzip(None) => Codec::Gzip(self.gzip_level),
@@ -350,8 +353,9 @@ impl Default for ConsumerConfig {
 }
 
 impl ClientConfig {
-    /// A client of these servers (`host:port,host:port`). One that is written as services show it, `SASL_SSL://host:port`, says
-    /// `security.protocol` too: nothing is sent in clear to whom somebody has named as secure.
+    /// Returns the default configuration for these bootstrap servers (`host:port,host:port`).
+    ///
+    /// A protocol prefix on any server, as in `SASL_SSL://host:port`, also sets `security.protocol` for all of them.
     pub fn new(bootstrap_servers: &str) -> ClientConfig {
         let mut config =
             ClientConfig { bootstrap_servers: items(bootstrap_servers).map(str::to_owned).collect(), ..ClientConfig::default() };
@@ -367,7 +371,7 @@ impl ClientConfig {
 }
 
 impl Codec {
-    /// `none`, `gzip[:level]`, `snappy`, `lz4`, `zstd[:level]`.
+    /// Parses `none`, `gzip[:level]`, `snappy`, `lz4` or `zstd[:level]`.
     pub fn parse(text: &str) -> Option<Codec> {
         let (name, level) = match text.split_once(':') {
             None => (text, None),
@@ -385,7 +389,7 @@ impl Codec {
 }
 
 impl Partitioner {
-    /// By name.
+    /// Parses a value of the `partitioner` property.
     pub fn parse(text: &str) -> Option<Partitioner> {
         Some(match text {
             "murmur2" | "murmur2_random" => Partitioner::Murmur2,
@@ -400,7 +404,7 @@ impl Partitioner {
 }
 
 impl Assignor {
-    /// The name that members of a group compare.
+    /// Returns the assignor's name in the group protocol.
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
@@ -410,7 +414,7 @@ impl Assignor {
         }
     }
 
-    /// By that name, or by the class name that Java clients use.
+    /// Parses an assignor's protocol name or Java class name.
     pub fn parse(text: &str) -> Option<Assignor> {
         let class = text.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or(text);
         Some(match class {

@@ -8,7 +8,7 @@ use crate::types::{TopicName, TopicNameError, TopicPartition};
 use crate::wire::codec::DecodeError;
 use crate::wire::error::ErrorCode;
 
-/// One server that was tried in vain.
+/// A failed attempt to reach one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tried {
     /// Its `host:port`.
@@ -20,7 +20,7 @@ pub struct Tried {
 /// Why a client's call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No server of `bootstrap.servers`, nor any known broker, could be used.
+    /// No bootstrap server or known broker is reachable.
     #[error("no broker can be reached: {}", tried_text(tried))]
     NoBroker {
         /// Each server and its reason.
@@ -34,7 +34,7 @@ pub enum ClientError {
         /// The system's reason.
         source: io::Error,
     },
-    /// A connection ended while an answer was awaited.
+    /// The connection closed while a request was in flight.
     #[error("{address} closed the connection during {api}: {reason}")]
     Disconnected {
         /// The `host:port`.
@@ -44,42 +44,42 @@ pub enum ClientError {
         /// What ended it.
         reason: String,
     },
-    /// The broker, or the client, does not believe the other.
+    /// Authentication failed.
     #[error("cannot authenticate to {address}{}: {reason}", if user.is_empty() { String::new() } else { format!(" as '{user}'") })]
     Login {
-        /// The `host:port`, or the URL of whoever gives tokens.
+        /// The broker's `host:port`, or the URL of the OAuth token endpoint.
         address: String,
-        /// Who wants to; empty where only a token says that.
+        /// The username or OAuth client id; empty if only a token identifies the client.
         user: String,
-        /// Why not.
+        /// Why authentication failed.
         reason: String,
     },
-    /// There is no token to log in with, for now.
+    /// An OAuth token could not be obtained. Retriable.
     #[error("cannot get an OAuth token from {from}: {reason}")]
     NoToken {
-        /// The URL of the provider or the file, or the property.
+        /// The token's source: an endpoint URL, a file URL or a property name.
         from: String,
         /// What went wrong there.
         reason: String,
     },
-    /// Nothing came in time.
+    /// An operation timed out.
     #[error("{what} timed out after {} ms ({setting})", after.as_millis())]
     Timeout {
-        /// What was awaited.
+        /// The operation.
         what: String,
-        /// The limit.
+        /// The timeout.
         after: Duration,
-        /// The property that holds the limit.
+        /// The property that sets the timeout.
         setting: &'static str,
     },
-    /// The broker refused.
+    /// The request failed with a Kafka error code.
     #[error("{subject}: {}", broker_text(*code, message.as_deref()))]
     Broker {
-        /// What was asked for: a topic, a partition, a group, or the name of the request.
+        /// The topic, partition, group or API that the error concerns.
         subject: String,
         /// Kafka's code.
         code: ErrorCode,
-        /// The broker's own words, if it sent any.
+        /// The error message, if there is one.
         message: Option<String>,
     },
     /// Client and broker have no version of a request in common, or the broker lacks a feature.
@@ -90,33 +90,34 @@ pub enum ClientError {
         /// The request or feature.
         feature: String,
     },
-    /// An answer that is not what its version says.
+    /// A response could not be decoded.
     #[error("{address} sent a malformed {api} response: {source}")]
     Malformed {
         /// The `host:port`.
         address: String,
         /// Kafka's name of the request.
         api: &'static str,
-        /// Where the bytes were wrong.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// Fetched bytes that are not record batches.
+    /// Fetched record batches are corrupt.
     #[error("{tp}: the records at offset {offset} cannot be read: {reason}")]
     CorruptRecords {
         /// The partition.
         tp: TopicPartition,
-        /// Where.
+        /// The offset of the corrupt data.
         offset: i64,
         /// What is wrong with them.
         reason: String,
     },
-    /// A topic that the cluster does not have.
+    /// The topic does not exist.
     #[error("topic '{topic}' does not exist")]
     UnknownTopic {
         /// Its name.
         topic: TopicName,
     },
-    /// A partition that was to be read up to an end, and is another topic's by now. For callers that hear of [`Event::Remade`](super::Event::Remade).
+    /// The topic was deleted and recreated before the partition was read to its end. For callers that treat
+    /// [`Event::Remade`](super::Event::Remade) as an error.
     #[error("{tp} was not read to its end: the topic was deleted and recreated")]
     Remade {
         /// The partition.
@@ -127,7 +128,7 @@ pub enum ClientError {
     UnknownPartition {
         /// The partition asked for.
         tp: TopicPartition,
-        /// How many there are.
+        /// The topic's partition count.
         partitions_count: usize,
     },
     /// A partition without a leader.
@@ -136,7 +137,7 @@ pub enum ClientError {
         /// The partition.
         tp: TopicPartition,
     },
-    /// The position of a partition is gone and `auto.offset.reset` is `none`.
+    /// The consumer's position is out of range, and `auto.offset.reset` is `none`.
     #[error("{tp}: offset {offset} is out of range and auto.offset.reset is none")]
     OffsetOutOfRange {
         /// The partition.
@@ -150,26 +151,27 @@ pub enum ClientError {
         /// The partition.
         tp: TopicPartition,
     },
-    /// The log was cut below a position that was already read (an unclean leader election).
+    /// The log was truncated below the consumer's position, typically by an unclean leader election.
     #[error("{tp}: the log was truncated at or before offset {end}; records already consumed before position {offset} no longer exist")]
     Truncated {
         /// The partition.
         tp: TopicPartition,
-        /// Where the next record was to come from.
+        /// The consumer's position.
         offset: i64,
-        /// How far the log that both sides share goes at most.
+        /// An upper bound on the offset at which the log diverged.
         end: i64,
     },
-    /// A call that needs a group on a consumer without one, an assignment made by hand on a member of a group, or a text that is too long.
+    /// The API was used incorrectly: for example, a commit without `group.id`, a manual assignment after subscribing, or a string that is
+    /// too long for the protocol.
     #[error("{0}")]
     Usage(&'static str),
-    /// A name that no topic can have.
+    /// The topic name is invalid.
     #[error(transparent)]
     TopicName(#[from] TopicNameError),
     /// A property that is unknown or has a bad value.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A record that no request can hold.
+    /// The record exceeds `max.request.size`.
     #[error("the record has {bytes_len} bytes, more than {bytes_max} (max.request.size)")]
     RecordTooLarge {
         /// Bytes of the record.
@@ -177,8 +179,7 @@ pub enum ClientError {
         /// The limit.
         bytes_max: usize,
     },
-    /// The transactional id is another producer's now, or the coordinator aborted the transaction because it was open for too long. This
-    /// producer can only be closed.
+    /// Another producer took over the transactional id, or the transaction timed out. The producer can only be closed.
     #[error(
         "transactional id '{transactional_id}' is fenced: another producer uses it, or a transaction was open longer than \
          transaction.timeout.ms"
@@ -187,15 +188,16 @@ pub enum ClientError {
         /// The id.
         transactional_id: String,
     },
-    /// The coordinator was asked to commit a transaction and did not answer: it may be committed, or will be aborted.
+    /// A transaction commit got no definite response. The transaction is either committed or will be aborted.
     #[error("transactional id '{transactional_id}': the outcome of the commit is unknown: {reason}")]
     Undecided {
         /// The id.
         transactional_id: String,
-        /// What became of the question.
+        /// Why the commit request failed.
         reason: Box<ClientError>,
     },
-    /// A request for a change that has left and got no final answer. Its code, and whether it is retriable, are those of its reason.
+    /// A request was sent but got no definite response, so its change may have been applied. [`ClientError::code`] and
+    /// [`ClientError::is_retriable`] use the wrapped error.
     #[error("{0}; the change may still have been applied")]
     Unsure(Box<ClientError>),
     /// The producer or consumer was closed.
@@ -209,9 +211,9 @@ pub enum ConfigError {
     /// No such property.
     #[error("unknown property '{}'{}", crate::types::shown_key(key), near.map(|near| format!(", did you mean '{near}'?")).unwrap_or_default())]
     Unknown {
-        /// As it was given.
+        /// The property name as given.
         key: String,
-        /// A known one that looks like it.
+        /// A known property with a similar name.
         near: Option<&'static str>,
     },
     /// A value that the property cannot take.
@@ -219,9 +221,9 @@ pub enum ConfigError {
     BadValue {
         /// The property.
         key: &'static str,
-        /// As it was given.
+        /// The value as given, or `…` if it may be secret or is too long.
         value: String,
-        /// What it can be.
+        /// A description of the valid values.
         expected: String,
     },
 }
@@ -247,7 +249,7 @@ fn broker_text(code: ErrorCode, message: Option<&str>) -> String {
 }
 
 impl ClientError {
-    /// The broker's refusal of one thing.
+    /// Creates a [`ClientError::Broker`].
     pub fn broker(subject: impl Into<String>, code: ErrorCode, message: Option<String>) -> ClientError {
         ClientError::Broker { subject: subject.into(), code, message }
     }
@@ -260,7 +262,7 @@ impl ClientError {
         }
     }
 
-    /// Kafka's code, if a broker sent one.
+    /// Returns the Kafka error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         if let ClientError::Broker { code, .. } = self.reason() { Some(*code) } else { None }
     }
@@ -274,7 +276,7 @@ impl ClientError {
         if let ClientError::Unsure(reason) = self { reason } else { self }
     }
 
-    /// Whether the same call may well succeed a little later.
+    /// Returns whether the same call may succeed if retried.
     pub fn is_retriable(&self) -> bool {
         let by_kind = matches!(
             self.reason(),

@@ -1,5 +1,4 @@
-//! The client library: connections, metadata, producer, consumer and admin calls of any Kafka cluster.
-//! Owns retries, deadlines and what is known of the cluster; must never know how a broker works inside, nor what a tool prints.
+//! An async client for any Kafka-compatible cluster. Start with [`Client`], then use [`Producer`], [`Consumer`] or [`Admin`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -65,7 +64,32 @@ use backoff::{backoff, exponential};
 pub(crate) use connection::Connection;
 use coordinator::Coordinated;
 
-/// A client of one cluster. Clones share connections and metadata.
+/// A client for one Kafka-compatible cluster. It manages connections, authentication, cached metadata and retries.
+///
+/// Create a [`Producer`], a [`Consumer`] or an [`Admin`] from it. Clones are cheap, and share connections and metadata.
+///
+/// # Examples
+///
+/// ```
+/// use klog::broker::{Server, ServerConfig};
+/// use klog::client::{Client, ClientConfig};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// // Start an embedded broker on a free port.
+/// let directory = tempfile::tempdir()?;
+/// let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// let server = Server::start(config).await?;
+///
+/// let mut config = ClientConfig::new(&server.address().to_string());
+/// config.set("client.id", "example")?;
+/// let client = Client::connect(config).await?;
+/// assert_eq!(client.cluster().brokers.len(), 1);
+///
+/// server.stop().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -140,8 +164,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Client {
-    /// Reaches a server of `bootstrap.servers` and learns the brokers. Fails within seconds where none can be reached.
-    /// Times beyond 49 days count as that, and the count of requests in flight as 1 to 5.
+    /// Connects to one of `bootstrap.servers` and discovers the brokers. Fails within seconds if none is reachable.
+    ///
+    /// Durations in `config` are capped at about 49 days, and [`ProducerConfig::in_flight_max`] is clamped to 1 to 5.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
         let client = Client::new(config);
         client.metadata(Topics::None).await?;
@@ -168,8 +193,9 @@ impl Client {
         Client { unreachable_max: self.shared.config.api_timeout, ..self.clone() }
     }
 
-    /// Fails where no broker can be reached at the address that the brokers give (`advertised.listeners`), though one answered at another.
-    /// Records go there alone, and would wait for it.
+    /// Checks that at least one broker is reachable at its advertised address (`advertised.listeners`).
+    ///
+    /// Bootstrapping can succeed through a different address, but records are sent only to advertised ones.
     pub async fn reach(&self) -> Result<(), ClientError> {
         self.retry("ApiVersions", || self.reach_once()).await
     }
@@ -197,12 +223,12 @@ impl Client {
         }
     }
 
-    /// The settings.
+    /// Returns the effective configuration.
     pub fn config(&self) -> &ClientConfig {
         &self.shared.config
     }
 
-    /// Admin calls.
+    /// Returns an admin client that shares this client's connections.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone(), self.shared.config.leader_timeout + self.distance())
     }
@@ -213,18 +239,20 @@ impl Client {
         Duration::from_secs(lock(&self.shared.quickest_dial).map_or(0, |dial| (2 * dial).as_secs()))
     }
 
-    /// What is known of the cluster, without asking.
+    /// Returns the cached cluster metadata, without sending a request.
     pub fn cluster(&self) -> Arc<Cluster> {
         Arc::clone(&self.shared.cluster.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Asks a broker about topics and gives its answer alone. Never makes a topic.
+    /// Fetches metadata for `topics` and updates the cache. Returns only what this response contained. Never creates a topic.
     pub async fn metadata(&self, topics: Topics<'_>) -> Result<Arc<Cluster>, ClientError> {
         self.retry("Metadata", || self.ask_metadata(topics, false)).await
     }
 
-    /// One topic: as known, else as a broker says now. A missing topic is an error at once, or made where `create` says so and the
-    /// cluster makes topics by itself.
+    /// Returns a topic's metadata from the cache, or fetches it if it is not cached.
+    ///
+    /// A missing topic fails immediately with [`ClientError::UnknownTopic`], unless `create` is true: then the client requests
+    /// auto-creation and waits for the topic.
     pub async fn topic(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
         if let Some(topic) = self.cluster().topics.get(name) {
             return Ok(topic.clone());
@@ -232,7 +260,7 @@ impl Client {
         self.topic_now(name, create).await
     }
 
-    /// One topic as a broker says now, with what another one has said that is newer.
+    /// Like [`Client::topic`], but always sends a request. Cached partition metadata is kept if it is newer than the response.
     pub async fn topic_now(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
@@ -253,8 +281,10 @@ impl Client {
         .await
     }
 
-    /// A topic that was made or grown a moment ago: brokers learn of it one after the other, so this waits until one knows it with so
-    /// many partitions, the last of these and any more led. Those before it may be old ones, whose node is down.
+    /// Waits for a newly created or expanded topic to appear in a broker's metadata.
+    ///
+    /// Returns once the topic has at least `partitions_min` partitions, and those from index `partitions_min - 1` on have leaders. Earlier
+    /// partitions may be offline.
     pub async fn topic_made(&self, name: &TopicName, partitions_min: usize) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
@@ -369,7 +399,7 @@ impl Client {
         Err(failed)
     }
 
-    /// The pauses that a broker has ordered because of a quota (KIP-219), past and to come, on the connection that has had most of them.
+    /// Returns the total quota throttle time (KIP-219) of the most throttled connection, including time that has not elapsed yet.
     pub fn throttled(&self) -> Duration {
         let throttled = |slot: &Arc<Slot>| Some(slot.state.try_lock().ok()?.connection.as_ref()?.throttled());
         lock(&self.shared.slots).values().filter_map(throttled).max().unwrap_or_default()
@@ -584,8 +614,7 @@ impl Dials<'_> {
     }
 }
 
-/// A server of `bootstrap.servers` with Kafka's port where it names none. The protocol before it, as services show it, is passed over:
-/// [`ClientConfig::new`] has seen that.
+/// Normalizes a `bootstrap.servers` entry to `host:port`: removes any `PROTOCOL://` prefix, and adds port 9092 if there is none.
 pub fn with_port(server: &str) -> String {
     let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
     let has_port = server

@@ -11,11 +11,11 @@ use crate::access::Password;
 use crate::config::items;
 use crate::types::limits;
 
-/// One property.
+/// A client property that [`ClientConfig::set`] accepts.
 pub struct Property {
-    /// Kafka's name of it.
+    /// The Kafka property name.
     pub key: &'static str,
-    /// What it can be, for errors and help.
+    /// A description of the valid values, for errors and help.
     pub expects: &'static str,
     apply: fn(&mut ClientConfig, &str) -> Option<()>,
 }
@@ -33,7 +33,7 @@ impl Property {
 }
 
 impl ClientConfig {
-    /// Sets a property by Kafka's name of it.
+    /// Sets a property by its Kafka name; [`PROPERTIES`] lists them. On error, the configuration is unchanged.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let Some(property) = PROPERTIES.iter().find(|property| property.key == key) else {
             return Err(ConfigError::Unknown { key: key.to_owned(), near: nearest(key) });

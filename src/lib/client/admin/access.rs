@@ -12,29 +12,29 @@ use crate::wire::api::k50_describe_user_scram_credentials::{DescribeUserScramCre
 use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion};
 use crate::wire::error::ErrorCode;
 
-/// How a user's password is kept.
+/// The parameters of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScramCredential {
     /// For which mechanism.
     pub mechanism: Mechanism,
-    /// How often it was stretched.
+    /// The PBKDF2 iteration count.
     pub iterations: i32,
 }
 
 /// A change of one user's credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CredentialChange<'a> {
-    /// A new one, or another password for it.
+    /// Creates or replaces the credential, with this password.
     Set(ScramCredential, &'a str),
-    /// It goes.
+    /// Deletes the credential for this mechanism.
     Delete(Mechanism),
 }
 
-/// Whom quotas are for, as Kafka names them: `user`, `client-id` or `ip`, and the name; none is the default of all others.
+/// A quota entity: a map from entity type (`user`, `client-id` or `ip`) to name. `None` selects the default entity.
 pub type QuotaOwner = BTreeMap<String, Option<String>>;
 
 impl Admin {
-    /// The credentials of these users, or of all where none is named.
+    /// Describes the SCRAM credentials of `users`, or of all users if it is empty.
     pub async fn describe_users(&self, users: &[String]) -> Result<Each<String, Vec<ScramCredential>>, ClientError> {
         let named = users.iter().map(|name| RequestUser { name: name.clone() }).collect();
         // An empty list is all of them, as null is; but Kafka 4.3.1 does not answer null where it has to refuse.
@@ -61,8 +61,9 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Changes credentials of one user, all or none. Apache Kafka takes one change of a user at a time, and answers more with
-    /// DUPLICATE_RESOURCE (KIP-554). The password itself is never sent.
+    /// Changes a user's SCRAM credentials atomically. Passwords are salted and hashed before they are sent.
+    ///
+    /// Apache Kafka accepts only one change per user in a request, and otherwise returns `DUPLICATE_RESOURCE` (KIP-554).
     pub async fn alter_user(&self, user: &str, changes: &[CredentialChange<'_>]) -> Result<(), ClientError> {
         let mut request = AlterUserScramCredentialsRequest::default();
         for change in changes {
@@ -91,7 +92,7 @@ impl Admin {
         }
     }
 
-    /// The quotas of everybody who has some and whose name has all these parts.
+    /// Returns the quotas of all entities that match every component of `of`.
     pub async fn describe_quotas(&self, of: &QuotaOwner) -> Result<Vec<(QuotaOwner, BTreeMap<String, f64>)>, ClientError> {
         let component = |(kind, name): (&String, &Option<String>)| RequestComponent {
             entity_type: kind.clone(),
@@ -116,7 +117,7 @@ impl Admin {
         Ok(entries)
     }
 
-    /// Changes quotas by Kafka's names of them, all or none; no number takes one away. `validate_only` only checks.
+    /// Changes an entity's quotas atomically. A value of `None` removes the quota. With `validate_only`, nothing is changed.
     pub async fn alter_quotas(&self, of: &QuotaOwner, limits: &[(String, Option<f64>)], validate_only: bool) -> Result<(), ClientError> {
         let entity = of.iter().map(|(kind, name)| RequestEntity { entity_type: kind.clone(), entity_name: name.clone() });
         let op = |(key, value): &(String, Option<f64>)| RequestOp {

@@ -11,7 +11,7 @@ use crate::wire::error::ErrorCode;
 const ANY: i8 = 1;
 
 impl Admin {
-    /// All access rules, in order.
+    /// Returns all ACLs, sorted.
     pub async fn describe_acls(&self) -> Result<Vec<Acl>, ClientError> {
         let request = DescribeAclsRequest {
             resource_type_filter: ANY,
@@ -33,7 +33,7 @@ impl Admin {
         Ok(acls)
     }
 
-    /// Adds access rules; one that is there already is no error.
+    /// Creates ACLs. Creating one that already exists succeeds.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<Each<Acl, ()>, ClientError> {
         let creation = |acl: &Acl| RequestCreation {
             resource_type: acl.kind.number(),
@@ -49,7 +49,7 @@ impl Admin {
         Ok(outcomes(acls, response.results.into_iter().map(|result| (result.error_code, result.error_message))))
     }
 
-    /// Removes access rules.
+    /// Deletes the ACLs that match these exactly.
     pub async fn delete_acls(&self, acls: &[Acl]) -> Result<Each<Acl, ()>, ClientError> {
         let filter = |acl: &Acl| RequestFilter {
             resource_type_filter: acl.kind.number(),

@@ -23,16 +23,16 @@ pub struct ClusterInfo {
     pub brokers: Vec<BrokerInfo>,
 }
 
-/// One folder of one broker.
+/// A broker's log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDirInfo {
     /// The broker.
     pub broker: BrokerId,
-    /// The folder's path there.
+    /// The directory's path on the broker.
     pub path: String,
-    /// Bytes of its disk, where the broker says it.
+    /// Bytes of its disk, if the broker reported it.
     pub total_bytes: Option<i64>,
-    /// Bytes left on it, where the broker says it.
+    /// Bytes left on it, if the broker reported it.
     pub usable_bytes: Option<i64>,
     /// The partitions in it.
     pub partitions: Vec<PartitionSize>,
@@ -50,7 +50,7 @@ pub struct PartitionSize {
 }
 
 impl Admin {
-    /// Who is there.
+    /// Returns the cluster id, the controller and the live brokers.
     pub async fn describe_cluster(&self) -> Result<ClusterInfo, ClientError> {
         let request = DescribeClusterRequest::default();
         self.client
@@ -71,8 +71,8 @@ impl Admin {
             .await
     }
 
-    /// The metadata with only the brokers that live. Those of [`Client::metadata`](crate::client::Client::metadata) may name one for some seconds
-    /// after its death: who asks or plans for every broker would wait for it, or fail.
+    /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers. Plain metadata can include a broker for a
+    /// few seconds after it stops.
     pub async fn living(&self, topics: Topics<'_>) -> Result<Cluster, ClientError> {
         let mut cluster = Arc::unwrap_or_clone(self.client.metadata(topics).await?);
         let living = self.describe_cluster().await?.brokers;
@@ -80,13 +80,13 @@ impl Admin {
         Ok(cluster)
     }
 
-    /// The versions that a broker takes.
+    /// Returns the API versions that a broker supports.
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiRanges, ClientError> {
         let connection = self.client.connection(Target::Broker(broker), Lane::General).await?;
         Ok(connection.ranges().clone())
     }
 
-    /// Folders and sizes of every broker that answers; the others are named with their reasons.
+    /// Returns the log directories and partition sizes of all brokers, and an error for each broker that failed.
     pub async fn describe_log_dirs(&self) -> Result<(Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>), ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         self.client.metadata(Topics::None).await?;

@@ -10,7 +10,7 @@ use crate::wire::api::k44_incremental_alter_configs::{
 };
 use crate::wire::error::ErrorCode;
 
-/// What has settings.
+/// The type of a config resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigKind {
     /// A topic, by name.
@@ -19,7 +19,7 @@ pub enum ConfigKind {
     Broker,
 }
 
-/// One thing that has settings.
+/// A topic or broker whose configs are described or changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigResource {
     /// What it is.
@@ -138,7 +138,7 @@ impl ConfigSource {
 }
 
 impl Admin {
-    /// The settings of each resource, in order of name; `documentation` asks for Kafka's explanations too.
+    /// Returns each resource's configs, sorted by name. With `documentation`, includes their descriptions.
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -184,22 +184,22 @@ impl Admin {
         Ok((resource.clone(), described))
     }
 
-    /// The same of one resource, whose refusal is the error.
+    /// Like [`Admin::describe_configs`], for a single resource.
     pub async fn configs_of(&self, resource: ConfigResource, documentation: bool) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_resource(&resource, documentation).await?.1
     }
 
-    /// The same for who can do without them: `None` where they are refused, or not told in time (see [`Admin::within`]).
+    /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see [`Admin::within`]).
     pub async fn configs_if_told(&self, resource: ConfigResource, documentation: bool) -> Option<Vec<ConfigEntry>> {
         tokio::time::timeout(self.patience, self.configs_of(resource, documentation)).await.ok()?.ok()
     }
 
-    /// All settings of a topic, in order of name, without their documentation.
+    /// Returns a topic's configs, sorted by name, without descriptions.
     pub async fn topic_configs(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
         self.configs_of(ConfigResource::topic(topic), false).await
     }
 
-    /// Changes settings of one resource, all or none; `validate_only` only checks.
+    /// Applies incremental changes to a resource's configs atomically. With `validate_only`, nothing is changed.
     pub async fn alter_configs(&self, resource: &ConfigResource, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterResource {

@@ -39,7 +39,7 @@ pub struct GroupListing {
     pub group: String,
     /// `consumer` for groups that read topics.
     pub protocol_type: String,
-    /// Kafka's name of its state, where the broker says it.
+    /// Kafka's name of its state, if the broker reported it.
     pub state: Option<String>,
     /// Its type.
     pub kind: GroupKind,
@@ -144,12 +144,12 @@ pub struct CommittedOffset {
     pub offset: Offset,
     /// The leader epoch of the last record read, if it was committed.
     pub epoch: Option<LeaderEpoch>,
-    /// Free text of whoever committed.
+    /// Arbitrary text stored with the offset.
     pub metadata: String,
 }
 
 impl CommittedOffset {
-    /// An offset without anything else.
+    /// Creates a committed offset with no leader epoch or metadata.
     pub fn at(offset: Offset) -> CommittedOffset {
         CommittedOffset { offset, epoch: None, metadata: String::new() }
     }
@@ -163,8 +163,7 @@ pub(crate) struct Membership {
     pub(crate) instance_id: Option<String>,
 }
 
-/// A group, and who of it speaks: what a producer needs to commit for a consumer
-/// ([`Producer::send_offsets`](crate::client::Producer::send_offsets)).
+/// A group id with a member's id and generation, for [`Producer::send_offsets`](crate::client::Producer::send_offsets).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     pub(crate) group: String,
@@ -172,7 +171,7 @@ pub struct GroupMetadata {
 }
 
 impl GroupMetadata {
-    /// Nobody of the group: as long as it has no members, whoever keeps positions in it may commit.
+    /// Returns metadata for committing as a non-member, for a group without active members.
     pub fn of_group(group: &str) -> GroupMetadata {
         GroupMetadata { group: group.to_owned(), membership: Membership::default() }
     }
@@ -269,7 +268,7 @@ impl Client {
 }
 
 impl Admin {
-    /// All groups, in order of name, of every coordinator that is there and answers; the others are named with their reasons.
+    /// Returns the groups of all available coordinators, sorted by name, and an error for each coordinator that failed.
     pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, Unheard), ClientError> {
         let (parts, unheard) = self.list_at_coordinators(GROUPS_TOPIC, &ListGroupsRequest::default(), |part| part.error_code).await?;
         let listing = |group: ListedGroup| GroupListing {
@@ -284,7 +283,7 @@ impl Admin {
         Ok((groups, unheard))
     }
 
-    /// Groups and their members. A group that does not exist has the state `Dead`.
+    /// Describes groups and their members. A group that does not exist has the state `Dead`.
     pub async fn describe_groups(&self, groups: &[String]) -> Result<Each<String, GroupInfo>, ClientError> {
         // By number: with a closure over references the compiler cannot see that this may be sent to another thread.
         let described = together((0..groups.len()).map(|at| self.describe_group(&groups[at]))).await;
@@ -372,7 +371,7 @@ impl Admin {
         })
     }
 
-    /// What a group has committed: for these partitions (`None` where it has nothing), or for all that it has.
+    /// Returns a group's committed offsets for `partitions`, or for all partitions if it is `None`. Partitions without one are omitted.
     pub async fn group_offsets(
         &self,
         group: &str,
@@ -381,8 +380,7 @@ impl Admin {
         self.client.offsets_of(group, partitions, false).await
     }
 
-    /// Commits for a group from outside, which only a group without members takes. Brokers keep it for `kept_for`, or, where that is not
-    /// said, as long as `offsets.retention.minutes` says.
+    /// Sets the committed offsets of a group, which must have no active members. `kept_for` overrides `offsets.retention.minutes`.
     pub async fn commit_group_offsets(
         &self,
         group: &str,
@@ -407,7 +405,7 @@ impl Admin {
         Ok(together(groups.iter().map(delete)).await)
     }
 
-    /// Forgets what a group committed for partitions of topics that it does not read now.
+    /// Deletes a group's committed offsets. The group must not be subscribed to the partitions' topics.
     pub async fn delete_group_offsets(&self, group: &str, partitions: &[TopicPartition]) -> Result<Each<TopicPartition, ()>, ClientError> {
         let items: Vec<(TopicPartition, ())> = partitions.iter().map(|tp| (tp.clone(), ())).collect();
         let topic = |(name, partitions): (String, Vec<(i32, ())>)| ForgetTopic {
@@ -432,7 +430,7 @@ impl Admin {
         Ok(partitions.iter().map(|tp| (tp.clone(), done(tp))).collect())
     }
 
-    /// Puts members out of a group: all partitions of theirs go to others. They may come back.
+    /// Removes members from a group, which reassigns their partitions. The members can rejoin.
     pub async fn remove_members(&self, group: &str, members: &[GroupMember], reason: &str) -> Result<Each<String, ()>, ClientError> {
         let (of, mut each) = (Coordinated::Group(group.to_owned()), Vec::new());
         for member in members {

@@ -12,7 +12,7 @@ use crate::wire::error::ErrorCode;
 /// How often a list is asked for while its coordinators change.
 const LISTINGS_MAX: u32 = 5;
 
-/// Brokers whose share of a list is missing, and why.
+/// The brokers whose results are missing from a listing, with their errors.
 pub type Unheard = BTreeMap<BrokerId, ClientError>;
 
 /// Who is asked for a list of groups or of transactions.

@@ -36,7 +36,40 @@ use crate::types::{BrokerId, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::error::ErrorCode;
 
-/// Admin calls of a cluster.
+/// Manages topics, configs, consumer groups, transactions, ACLs, users and quotas. Get one from [`Client::admin`].
+///
+/// Methods that take several items return a result for each, so one failure does not affect the others. Check both the outer result and
+/// the per-item results.
+///
+/// # Examples
+///
+/// ```
+/// # use klog::broker::{Server, ServerConfig};
+/// use klog::client::{Client, ClientConfig, NewTopic};
+/// use klog::types::TopicName;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir()?;
+/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let server = Server::start(config).await?;
+/// let client = Client::connect(ClientConfig::new(&server.address().to_string())).await?;
+/// let admin = client.admin();
+///
+/// let mut new_topic = NewTopic { name: "orders".to_owned(), partitions: Some(3), ..NewTopic::default() };
+/// new_topic.configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+/// for (_name, result) in admin.create_topics(&[new_topic], false).await? {
+///     result?;
+/// }
+/// let topic = client.topic_made(&TopicName::new("orders")?, 3).await?;
+/// assert_eq!(topic.partitions.len(), 3);
+///
+/// let configs = admin.topic_configs("orders").await?;
+/// assert!(configs.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")));
+/// # server.stop().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Admin {
     client: Client,
@@ -53,8 +86,9 @@ impl Admin {
         Admin { client, patience }
     }
 
-    /// Questions to the leaders of partitions, and to every broker, wait no longer than this for those that do not answer: the others'
-    /// answers count. For what is only shown. Where all brokers are far, the time for the way is added.
+    /// Shortens the time that calls wait for unresponsive partition leaders or brokers. Results from the others are still returned.
+    ///
+    /// Use it when a partial result is acceptable. The timeout is extended on high-latency networks.
     pub fn within(self, patience: Duration) -> Admin {
         Admin { patience: patience.saturating_add(self.client.distance()).min(self.patience), ..self }
     }

@@ -39,7 +39,7 @@ pub struct ListedOffset {
     pub offset: Option<Offset>,
     /// The record's timestamp, for [`OffsetSpec::MaxTimestamp`] and [`OffsetSpec::AtTime`].
     pub timestamp: Option<WallMs>,
-    /// The leader epoch there, where the broker says it.
+    /// The leader epoch there, if the broker reported it.
     pub epoch: Option<LeaderEpoch>,
 }
 
@@ -61,7 +61,7 @@ impl OffsetSpec {
 type Answers<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
 
 impl Admin {
-    /// Offsets of partitions.
+    /// Looks up an offset in each partition: the earliest, the latest, or one chosen by timestamp.
     pub async fn list_offsets(
         &self,
         asked: &[(TopicPartition, OffsetSpec)],
@@ -131,7 +131,7 @@ impl Admin {
         }
     }
 
-    /// Deletes the records before an offset; `None` is the high watermark. Gives where each log starts now.
+    /// Deletes the records before each offset; `None` means the high watermark. Returns the new log start offsets.
     pub async fn delete_records(&self, asked: &[(TopicPartition, Option<Offset>)]) -> Result<Each<TopicPartition, Offset>, ClientError> {
         let build = |items: &[(TopicPartition, Option<Offset>)]| {
             let topic = |(name, partitions): (String, Vec<(i32, Option<Offset>)>)| DeleteTopic {
@@ -159,7 +159,7 @@ impl Admin {
         self.at_leaders(asked, Does::Change, build, read).await
     }
 
-    /// For each epoch, the largest one that is not newer and where it ends; `None` where the leader knows no such epoch.
+    /// Returns, for each partition, the latest leader epoch at or before the given one and its end offset; `None` if there is none.
     pub async fn ends_of_epochs(
         &self,
         asked: &[(TopicPartition, LeaderEpoch)],

@@ -36,13 +36,13 @@ pub struct QuorumInfo {
 pub struct QuorumMember {
     /// Its number.
     pub id: BrokerId,
-    /// Its folder's id, where the broker says it.
+    /// Its folder's id, if the broker reported it.
     pub directory_id: Option<Uuid>,
     /// Where its log ends, where the leader knows.
     pub log_end: Option<i64>,
-    /// When it last asked, in milliseconds since 1970, where the leader says it.
+    /// When it last asked, in milliseconds since 1970, if the leader reported it.
     pub last_fetch_ms: Option<i64>,
-    /// When it last had everything, in milliseconds since 1970, where the leader says it.
+    /// When it last had everything, in milliseconds since 1970, if the leader reported it.
     pub last_caught_up_ms: Option<i64>,
 }
 
@@ -69,16 +69,16 @@ fn member(id: i32, directory: Uuid, log_end: i64, last_fetch_ms: i64, last_caugh
 }
 
 impl Admin {
-    /// The metadata quorum as its leader sees it.
+    /// Describes the metadata quorum, as reported by its leader.
     pub async fn describe_quorum(&self) -> Result<QuorumInfo, ClientError> {
         self.client.retry("DescribeQuorum", || self.describe_quorum_once()).await
     }
 
-    /// Goes on with a broker that is in touch with the controller: one that is cut off tells how things were, and nothing in its answers shows
-    /// that. Brokers hand the question about the quorum on, so who answers it is in touch. Where they do not know the question, or refuse
-    /// it to this user, everything stays as it is.
+    /// Switches to a broker that can reach the controller, and refreshes the metadata. An isolated broker returns stale metadata without
+    /// any error.
     ///
-    /// An error where no broker finds a controller within `default.api.timeout.ms`.
+    /// The probe is DescribeQuorum, which brokers forward to the controller. It has no effect if it is unsupported or unauthorized. Fails
+    /// if no broker reaches a controller within `default.api.timeout.ms`.
     pub async fn catch_up(&self) -> Result<(), ClientError> {
         let finds_none = |error: &ClientError| {
             matches!(error, ClientError::Timeout { .. })
@@ -116,7 +116,7 @@ impl Admin {
         Ok(quorum)
     }
 
-    /// The features of one broker and the levels that the cluster uses.
+    /// Returns the features that a broker supports, and their finalized levels in the cluster.
     pub async fn features(&self, broker: BrokerId) -> Result<Vec<Feature>, ClientError> {
         let request =
             ApiVersionsRequest { client_software_name: "klog".to_owned(), client_software_version: env!("CARGO_PKG_VERSION").to_owned() };
@@ -135,8 +135,10 @@ impl Admin {
         Ok(features.into_values().collect())
     }
 
-    /// Has the preferred replica of each partition lead it, or, where `unclean`, any replica that lives if none in sync does (records may be
-    /// lost). `None` asks for all partitions. A partition for which nothing is to do gives `ElectionNotNeeded`.
+    /// Runs a preferred leader election for `partitions`, or for all partitions if it is `None`.
+    ///
+    /// With `unclean`, elects any live replica if no in-sync replica is available, which can lose records. A partition that needs no
+    /// election reports `ElectionNotNeeded`.
     pub async fn elect_leaders(
         &self,
         partitions: Option<&[TopicPartition]>,
@@ -164,7 +166,7 @@ impl Admin {
         Ok(each)
     }
 
-    /// Makes the cluster forget a broker that is gone for good.
+    /// Unregisters a broker that has been permanently removed.
     pub async fn unregister_broker(&self, broker: BrokerId) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest { broker_id: broker.get() };
         let response = self.to_controller(&request, Does::Change, |response| is_moved(response.error_code)).await?;

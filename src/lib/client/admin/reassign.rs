@@ -11,34 +11,36 @@ use crate::wire::api::k45_alter_partition_reassignments::{
 use crate::wire::api::k46_list_partition_reassignments::{ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition};
 use crate::wire::error::ErrorCode;
 
-/// A partition whose replicas are moving.
+/// An ongoing partition reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reassignment {
     /// The partition.
     pub tp: TopicPartition,
-    /// All that have it now, the old and the new ones.
+    /// The current replicas, including those being added and removed.
     pub replicas: Vec<BrokerId>,
-    /// Those that are to have it and are not yet in sync.
+    /// The replicas being added.
     pub adding: Vec<BrokerId>,
-    /// Those that lose it when the others are in sync.
+    /// The replicas that are removed once the new ones are in sync.
     pub removing: Vec<BrokerId>,
 }
 
 impl Reassignment {
-    /// Those that had it before.
+    /// Returns the replicas before the reassignment.
     pub fn origin(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 
-    /// Those that are to have it.
+    /// Returns the replicas after the reassignment.
     pub fn target(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 }
 
 impl Admin {
-    /// All topics as they will be when what is moving has moved, and these moves. Meanwhile brokers name the old and the new replicas together,
-    /// which is no number to plan by. The brokers are those that live. Who may not ask for moves is told of none.
+    /// Returns the metadata of all topics as it will be after the ongoing reassignments, and those reassignments.
+    ///
+    /// Use it for planning: plain metadata lists old and new replicas together. Only live brokers are included. A client that is not
+    /// authorized to list reassignments sees none.
     pub async fn after_reassignments(&self) -> Result<(Cluster, Vec<Reassignment>), ClientError> {
         let moving = match self.list_reassignments(None).await {
             Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Vec::new(),
@@ -54,8 +56,9 @@ impl Admin {
         Ok((cluster, moving))
     }
 
-    /// Gives each partition these brokers, the preferred leader first; `None` takes a move back that is under way. The answer comes
-    /// when the move has begun: [`Admin::list_reassignments`] shows when it has ended.
+    /// Starts reassigning each partition to these replicas, preferred leader first. `None` cancels an ongoing reassignment.
+    ///
+    /// Does not wait for completion; poll [`Admin::list_reassignments`] for that.
     pub async fn reassign(&self, moves: &[(TopicPartition, Option<Vec<BrokerId>>)]) -> Result<Each<TopicPartition, ()>, ClientError> {
         let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
         let partition =
@@ -84,7 +87,7 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// What is moving now: of these partitions, or of all.
+    /// Lists the ongoing reassignments of `partitions`, or of all partitions if it is `None`.
     pub async fn list_reassignments(&self, partitions: Option<&[TopicPartition]>) -> Result<Vec<Reassignment>, ClientError> {
         let asked = partitions.map(|tps| by_topic(&tps.iter().map(|tp| (tp.clone(), ())).collect::<Vec<_>>()));
         let topic = |(name, partitions): (String, Vec<(i32, ())>)| ListTopic {

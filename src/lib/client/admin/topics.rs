@@ -11,34 +11,34 @@ use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as D
 use crate::wire::api::k37_create_partitions::{CreatePartitionsRequest, RequestAssignment as GrowAssignment, RequestTopic as GrowTopic};
 use crate::wire::error::ErrorCode;
 
-/// A topic to make.
+/// A topic to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name, which the broker judges.
+    /// The topic name, validated by the broker.
     pub name: String,
-    /// How many partitions; `None` is the broker's default.
+    /// The partition count; `None` uses the broker's default.
     pub partitions: Option<i32>,
-    /// How many replicas; `None` is the broker's default.
+    /// The replication factor; `None` uses the broker's default.
     pub replicas: Option<i16>,
-    /// Which brokers have partition 0, 1, …; empty where the cluster chooses. Then `partitions` and `replicas` stay `None`.
+    /// The replicas of partition 0, 1, and so on; empty to let the cluster choose. If set, leave `partitions` and `replicas` as `None`.
     pub assignment: Vec<Vec<BrokerId>>,
-    /// Its own settings.
+    /// Topic-level config overrides.
     pub configs: BTreeMap<String, String>,
 }
 
-/// A topic that was made (or would be).
+/// A topic that was created, or validated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id, where the broker is new enough.
+    /// The topic id, if the broker reported it.
     pub id: Option<TopicId>,
-    /// How many partitions, where the broker says it.
+    /// The partition count, if the broker reported it.
     pub partitions: Option<i32>,
-    /// How many replicas, where the broker says it.
+    /// The replication factor, if the broker reported it.
     pub replicas: Option<i16>,
 }
 
 impl Admin {
-    /// Makes topics, or only checks whether they could be made.
+    /// Creates topics. With `validate_only`, only checks that they could be created.
     pub async fn create_topics(&self, topics: &[NewTopic], validate_only: bool) -> Result<Each<String, CreatedTopic>, ClientError> {
         let request =
             CreateTopicsRequest { topics: topics.iter().map(create_on_wire).collect(), timeout_ms: self.timeout_ms(), validate_only };
@@ -57,8 +57,10 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Deletes topics. Those whose ids this client knows go by them where brokers have DeleteTopics 6 (KIP-516): a topic that has taken the name
-    /// since, say between two tries, stays.
+    /// Deletes topics.
+    ///
+    /// If a topic's id is cached and the broker supports DeleteTopics v6 (KIP-516), deletes by id, so a newer topic with the same name is
+    /// not deleted.
     pub async fn delete_topics(&self, topics: &[TopicName]) -> Result<Each<TopicName, ()>, ClientError> {
         let known = self.client.cluster();
         let on_wire = |name: &TopicName| match known.topic_id(name) {
@@ -90,8 +92,8 @@ impl Admin {
         Ok(each)
     }
 
-    /// Raises the number of partitions of a topic to `count`; `assignment` says which brokers have each new one, empty where the
-    /// cluster chooses.
+    /// Increases a topic's partition count to `count`. `assignment` lists the replicas of each new partition; leave it empty to let the
+    /// cluster choose. With `validate_only`, nothing is changed.
     pub async fn create_partitions(
         &self,
         topic: &TopicName,

@@ -33,12 +33,12 @@ pub struct TransactionListing {
     pub coordinator: BrokerId,
 }
 
-/// Which transactional ids are listed: those for which all of it is true. The default is every one.
+/// Filters for [`Admin::list_transactions`]. All of them must match. The default matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionFilter {
-    /// In one of these states; none are all.
+    /// The states to match; empty matches any.
     pub states: Vec<String>,
-    /// Of one of these producers; none are all.
+    /// The producer ids to match; empty matches any.
     pub producer_ids: Vec<ProducerId>,
     /// With a transaction that has been open for longer.
     pub open_longer_than: Option<Duration>,
@@ -93,8 +93,9 @@ impl TransactionInfo {
 }
 
 impl Admin {
-    /// Transactional ids, in order, of every coordinator that is there and answers; the others are named with their reasons. Fails with
-    /// [`ClientError::Unsupported`] where a broker cannot filter by time.
+    /// Returns the matching transactional ids, sorted, and an error for each coordinator that failed.
+    ///
+    /// Fails with [`ClientError::Unsupported`] if the filter has a duration and a broker does not support that.
     pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<(Vec<TransactionListing>, Unheard), ClientError> {
         let duration = |longest: Duration| i64::try_from(longest.as_millis()).unwrap_or(i64::MAX);
         let request = ListTransactionsRequest {
@@ -122,12 +123,12 @@ impl Admin {
         Ok((listed, unheard))
     }
 
-    /// Transactional ids with their open transactions.
+    /// Describes the current transaction of each transactional id.
     pub async fn describe_transactions(&self, ids: &[String]) -> Result<Each<String, TransactionInfo>, ClientError> {
         Ok(crate::client::together(ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await))).await)
     }
 
-    /// The same of one id, whose refusal is the error.
+    /// Like [`Admin::describe_transactions`], for a single id.
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionInfo, ClientError> {
         let of = Coordinated::Transaction(id.to_owned());
         let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
@@ -139,7 +140,7 @@ impl Admin {
         response.transaction_states.into_iter().next().map(|state| transaction_info(state, coordinator)).ok_or_else(missing)
     }
 
-    /// The producers that partitions remember, with the transactions that are open there.
+    /// Returns each partition's active producers and their open transactions.
     pub async fn describe_producers(
         &self,
         partitions: &[TopicPartition],
@@ -167,7 +168,7 @@ impl Admin {
         self.at_leaders(&asked, Does::Look, build, read).await
     }
 
-    /// Ends the open transaction of a transactional id by taking the id away from its producer, which is fenced.
+    /// Fences the producer that uses this transactional id, which aborts its open transaction.
     pub async fn fence_producer(&self, id: &str) -> Result<(), ClientError> {
         let of = Coordinated::Transaction(id.to_owned());
         // Whoever takes the id next says its own timeout; this one counts for nobody.
@@ -177,8 +178,9 @@ impl Admin {
         ClientError::check(|| of.to_string(), response.error_code, None)
     }
 
-    /// Writes an abort marker for a producer into one partition, past the coordinator: for a transaction that no coordinator knows of, which
-    /// would hold up readers of committed records for ever (KIP-664).
+    /// Aborts a hanging transaction by writing an abort marker directly to one partition (KIP-664).
+    ///
+    /// Use it only for a transaction that no coordinator knows, which would otherwise block `read_committed` consumers forever.
     pub async fn abort_in_partition(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Result<(), ClientError> {
         let build = |_: &[(TopicPartition, ())]| WriteTxnMarkersRequest {
             markers: vec![RequestMarker {

@@ -12,7 +12,7 @@ use crate::wire::records::{
     BatchHeader, BatchView, Compression, ControlType, Headers, RecordError, TimestampType, Unpacked, split_batches,
 };
 
-/// What one fetch brought of one partition. Holding it holds the frame.
+/// The records fetched from one partition. It keeps the whole response buffer in memory.
 #[derive(Clone, Debug)]
 pub struct Fetched {
     pub(super) tp: TopicPartition,
@@ -26,19 +26,19 @@ pub struct Fetched {
     pub(super) marks: Marks,
 }
 
-/// Where a partition stands, as of a fetch.
+/// A partition's offsets, as reported in a fetch response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
-    /// Where the log starts, if the broker said it.
+    /// Where the log starts, if the broker reported it.
     pub log_start: Option<Offset>,
-    /// The last stable offset, if the broker said it.
+    /// The last stable offset, if the broker reported it.
     pub last_stable: Option<Offset>,
     /// The high watermark.
     pub high_watermark: Option<Offset>,
 }
 
 impl Marks {
-    /// How far there is something to read at that isolation level, if the broker said it.
+    /// How far there is something to read at that isolation level, if the broker reported it.
     pub(super) fn end(&self, isolation: Isolation) -> Option<Offset> {
         self.last_stable.filter(|_| isolation == Isolation::ReadCommitted).or(self.high_watermark)
     }
@@ -68,14 +68,14 @@ pub struct ConsumerRecord<'a> {
     pub batch: &'a BatchFacts,
 }
 
-/// What the records of a batch share.
+/// The attributes of a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchFacts {
-    /// Epoch of the leader that took it in.
+    /// The epoch of the leader that appended the batch.
     pub leader_epoch: Option<LeaderEpoch>,
-    /// Whose clock the timestamps are of.
+    /// Whether the producer or the broker set the timestamps.
     pub timestamp_type: TimestampType,
-    /// How the batch is packed.
+    /// The compression codec.
     pub compression: Compression,
     /// Whether it is part of a transaction.
     pub transactional: bool,
@@ -85,7 +85,7 @@ pub struct BatchFacts {
     pub producer: Option<(ProducerId, ProducerEpoch)>,
 }
 
-/// A batch out of its codec.
+/// A decompressed record batch.
 #[derive(Debug)]
 pub struct FetchedBatch<'a> {
     facts: BatchFacts,
@@ -114,42 +114,42 @@ impl Fetched {
         &self.tp
     }
 
-    /// Where reading stood before these records.
+    /// Returns the consumer's position before these records.
     pub fn from_offset(&self) -> Offset {
         self.from
     }
 
-    /// Where reading goes on after these records: past markers and aborted records too. It may lie ahead though no record is shown.
+    /// Returns the position after these records, which is the offset to commit. It also advances past markers and aborted records.
     pub fn next_offset(&self) -> Offset {
         self.next
     }
 
-    /// The offsets that were passed over, where the place to read from was gone and `auto.offset.reset` has chosen a later one.
+    /// Returns the offsets skipped because the position was out of range and `auto.offset.reset` chose a later one.
     pub fn skipped(&self) -> Option<Range<Offset>> {
         (self.records.is_empty() && self.from < self.next).then_some(self.from..self.next)
     }
 
-    /// The offsets that may come again: the log was cut, or ends before the place to read from and `auto.offset.reset` has chosen an earlier one.
+    /// Returns the offsets that may be delivered again, because the log was truncated or `auto.offset.reset` chose an earlier position.
     pub fn rewound(&self) -> Option<Range<Offset>> {
         (self.next < self.from).then_some(self.next..self.from)
     }
 
-    /// Where the partition stood.
+    /// Returns the partition's offsets at the time of the fetch.
     pub fn marks(&self) -> &Marks {
         &self.marks
     }
 
-    /// How far there was something to read at that moment, for this consumer's isolation level, if the broker said it.
+    /// Returns the partition's end offset at this consumer's isolation level, if the broker reported it.
     pub fn end(&self) -> Option<Offset> {
         self.marks.end(self.isolation)
     }
 
-    /// Bytes as they travelled.
+    /// Returns the size of the batches in bytes, before decompression.
     pub fn bytes_len(&self) -> usize {
         self.records.len()
     }
 
-    /// The batches, one after the other; those without a record to show are left out.
+    /// Iterates over the batches, skipping those with no record to deliver.
     pub fn batches(&self) -> impl Iterator<Item = Result<FetchedBatch<'_>, ClientError>> {
         let mut filter = AbortFilter::new(self.isolation, &self.aborted);
         split_batches(&self.records).filter_map(move |batch| match batch {
@@ -158,7 +158,7 @@ impl Fetched {
         })
     }
 
-    /// Every record to show, in order, until `see` breaks.
+    /// Calls `see` with each record in order, until it returns `Break`. Fails on a corrupt batch.
     pub fn for_each<B>(&self, mut see: impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
         for batch in self.batches() {
             if let ControlFlow::Break(value) = batch?.for_each(&mut see)? {
@@ -187,7 +187,7 @@ impl Fetched {
 }
 
 impl FetchedBatch<'_> {
-    /// Its records to show, in order, until `see` breaks.
+    /// Calls `see` with each record of the batch in order, until it returns `Break`.
     pub fn for_each<B>(&self, see: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
         let (base, last) = (self.unpacked.header().base_offset, self.unpacked.header().last_offset());
         for record in self.unpacked.records() {

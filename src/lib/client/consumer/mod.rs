@@ -35,7 +35,7 @@ use reading::Board;
 /// How long a commit waits for the epoch that the coordinator wants to see.
 const EPOCH_MAX: Duration = Duration::from_secs(10);
 
-/// What became of a commit, by partition.
+/// The result of an offset commit for each partition.
 pub type CommittedEach = Vec<(TopicPartition, Result<(), ClientError>)>;
 
 /// Where reading begins.
@@ -43,26 +43,26 @@ pub type CommittedEach = Vec<(TopicPartition, Result<(), ClientError>)>;
 pub enum Position {
     /// At this offset.
     At(Offset),
-    /// At this offset, behind a record of this leader epoch. Where the log was cut below it since, reading goes back to the cut
-    /// ([`Fetched::rewound`], KIP-320).
+    /// At this offset, with the leader epoch of the preceding record. If the log has been truncated below the offset, the consumer rewinds
+    /// to the truncation point ([`Fetched::rewound`], KIP-320).
     AfterEpoch(Offset, LeaderEpoch),
     /// Where the log starts.
     Earliest,
     /// Where the log ends.
     Latest,
-    /// At the first record that is not older; at the end where there is none.
+    /// At the first record with this timestamp or a later one; at the log end if there is none.
     AtTime(WallMs),
-    /// Where the group committed; where it did not, as `auto.offset.reset` says.
+    /// At the group's committed offset. If there is none, `auto.offset.reset` applies.
     Committed,
 }
 
 impl Position {
-    /// Where an earlier reader has left off, with the epoch of its last record if it said that.
+    /// Returns the position for resuming at a saved offset, with the leader epoch of the preceding record if it is known.
     pub fn resumed(offset: Offset, epoch: Option<LeaderEpoch>) -> Position {
         epoch.map_or(Position::At(offset), |epoch| Position::AfterEpoch(offset, epoch))
     }
 
-    /// The offset, where no broker has to be asked for it.
+    /// Returns the offset, if it is known without a request to a broker.
     pub fn offset(self) -> Option<Offset> {
         match self {
             Position::At(offset) | Position::AfterEpoch(offset, _) => Some(offset),
@@ -71,35 +71,88 @@ impl Position {
     }
 }
 
-/// What happened.
+/// An event returned by [`Consumer::poll`].
 #[derive(Debug)]
 pub enum Event {
-    /// Records arrived. None may be left to show where all were markers or void, but the position moved.
+    /// Records of one partition. It may be empty if the position advanced only past transaction markers or aborted records.
     Records(Fetched),
-    /// The group gave us these partitions. They are read from [`Position::Committed`] once [`Consumer::poll`] is called again, so
-    /// [`Consumer::seek`] may still say otherwise. With the consumer protocol more may follow, until an empty one says that it is all.
+    /// The group assigned these partitions. Fetching starts at [`Position::Committed`] on the next [`Consumer::poll`]; call
+    /// [`Consumer::seek`] first to override that. With the consumer protocol, more may follow until an empty set completes the assignment.
     Assigned(BTreeSet<TopicPartition>),
-    /// The group takes these partitions away once [`Consumer::poll`] is called again: now is the time to commit. In a classic group an
-    /// [`Event::Assigned`] follows, if only an empty one: until then they may come back.
+    /// These partitions will be revoked on the next [`Consumer::poll`], so commit their offsets now. In a classic group, an
+    /// [`Event::Assigned`] always follows. It may be empty, or assign the same partitions again.
     Revoked(BTreeSet<TopicPartition>),
-    /// The group took these partitions away already; what was read of them can no longer be committed.
+    /// The consumer no longer owns these partitions, and cannot commit offsets for them.
     Lost(BTreeSet<TopicPartition>),
-    /// The topic of these partitions was deleted and made again. They are read from their start; what the caller knows of their positions and
-    /// ends is void, and commits from before this event are refused by brokers that take topics by their ids (OffsetCommit 10). A group of
-    /// the consumer protocol takes the old partitions away instead, and gives the new ones out.
+    /// The topic of these partitions was deleted and recreated, and the consumer restarts at their beginning.
+    ///
+    /// Discard any saved positions and end offsets. Brokers with OffsetCommit v10 reject commits made before this event. With the consumer
+    /// protocol, the group revokes the old partitions and assigns the new ones instead.
     Remade(BTreeSet<TopicPartition>),
-    /// A partition cannot be read any more. It comes after all that was read of it; the others go on. Where its topic was gone and is there
-    /// again, a member of a group hears it as [`Event::Assigned`].
+    /// A partition can no longer be read. This event follows all records fetched from it, and other partitions continue. If its topic was
+    /// missing and reappears, a group member receives [`Event::Assigned`].
     Failed {
         /// The partition.
         tp: TopicPartition,
-        /// Why.
+        /// The cause.
         error: ClientError,
     },
 }
 
-/// A consumer. It reads ahead in the background from the moment it has partitions; dropping it ends that, and only
-/// [`Consumer::close`] leaves the group at once.
+/// Reads records from partitions assigned manually ([`Consumer::assign`]) or by a consumer group ([`Consumer::subscribe`]).
+///
+/// A background task prefetches records. Offsets are never committed automatically: call [`Consumer::commit`]. Dropping the consumer stops
+/// fetching, but only [`Consumer::close`] leaves the group immediately.
+///
+/// # Examples
+///
+/// ```
+/// use std::ops::ControlFlow;
+/// use std::time::Duration;
+///
+/// # use klog::broker::{Server, ServerConfig};
+/// use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, Event};
+/// use klog::types::TopicName;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir()?;
+/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let server = Server::start(config).await?;
+/// let mut config = ClientConfig::new(&server.address().to_string());
+/// config.set("group.id", "billing")?;
+/// let client = Client::connect(config).await?;
+/// # let new_topic = klog::client::NewTopic { name: "orders".to_owned(), partitions: Some(1), ..Default::default() };
+/// # client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
+/// # client.topic_made(&TopicName::new("orders")?, 1).await?;
+/// # let producer = klog::client::Producer::new(&client, |_| {});
+/// # let mut writer = producer.topic(&TopicName::new("orders")?).await?;
+/// # writer.send(&klog::client::NewRecord { value: Some("hello".as_bytes()), ..Default::default() }).await?;
+/// # producer.close().await?;
+/// let mut consumer = Consumer::new(&client);
+/// consumer.subscribe(&[TopicName::new("orders")?]).await?;
+///
+/// let mut values = Vec::new();
+/// while values.is_empty() {
+///     match consumer.poll(Duration::from_secs(60)).await?.ok_or("timed out")? {
+///         Event::Records(fetched) => {
+///             let _: ControlFlow<()> = fetched.for_each(|record| {
+///                 values.push(String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned());
+///                 ControlFlow::Continue(())
+///             })?;
+///             consumer.commit(&[(fetched.tp().clone(), CommittedOffset::at(fetched.next_offset()))]).await?;
+///         }
+///         Event::Failed { error, .. } => return Err(error.into()),
+///         _ => {}
+///     }
+/// }
+/// assert_eq!(values, ["hello"]);
+///
+/// consumer.close().await?;
+/// # server.stop().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Consumer {
     client: Client,
@@ -109,31 +162,34 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// A consumer without partitions, with the settings of the client's [`ConsumerConfig`](super::ConsumerConfig). Needs a tokio runtime around it.
+    /// Creates a consumer with the client's [`ConsumerConfig`](super::ConsumerConfig) and no partitions. Must be called within a Tokio
+    /// runtime.
     pub fn new(client: &Client) -> Consumer {
         let board = Arc::new(Board::new(client.config().consumer.clone()));
         let reader = tokio::spawn(Reader::new(client.clone(), Arc::clone(&board)).run()).abort_handle();
         Consumer { client: client.clone(), board, reader, group: None }
     }
 
-    /// Gives partitions up that no leader has let us read for so long: [`Event::Failed`] tells it. Where no broker can be reached at all,
-    /// five seconds are enough. With `None`, as at first, they are waited for, however long it takes.
+    /// Sets how long a partition may be unreadable before it fails with [`Event::Failed`]. The limit is capped at 5 s while no broker is
+    /// reachable. The default, `None`, retries indefinitely.
     pub fn give_up_after(&mut self, limit: Option<Duration>) {
         self.board.state().patience = limit;
     }
 
-    /// Why nobody could be asked for metadata, where that is so now: partitions are waited for then.
+    /// Returns the error if the last metadata refresh reached no broker. The consumer keeps retrying.
     pub fn unreachable(&self) -> Option<ClientError> {
         self.board.state().unreachable.clone().map(|tried| ClientError::NoBroker { tried })
     }
 
-    /// For how long the group's coordinator has been asked in vain, and why, where that is so now. It is tried on for as long as it takes.
+    /// Returns how long requests to the group coordinator have been failing, and the last error; `None` if they are not. The consumer
+    /// retries indefinitely.
     pub fn group_trouble(&self) -> Option<(Duration, ClientError)> {
         self.board.state().group_trouble.as_ref().map(|(since, error)| (since.elapsed(), error.again()))
     }
 
-    /// Whether more is to come of a partition even if nobody writes to it, or its leader has not said yet, or not since a pause. While it
-    /// cannot be read, only what its leader has said counts. For who merges partitions by time (as KIP-695 does).
+    /// Returns whether the partition may have existing records still to deliver. Use it to merge partitions by timestamp (KIP-695).
+    ///
+    /// It is also true if the leader has not reported an end offset yet, or not since a pause, unless the partition is unreadable.
     pub fn is_behind(&self, tp: &TopicPartition) -> bool {
         let state = self.board.state();
         let Some(reading) = state.partitions.get(tp) else { return false };
@@ -141,36 +197,38 @@ impl Consumer {
         has_more == Some(true) || reading.unread.is_none() && (reading.is_unheard || has_more.is_none())
     }
 
-    /// Where a partition ended when its leader last answered, for this consumer's isolation level. A new leader may say less than there is.
+    /// Returns the partition's end offset from the last fetch response, at this consumer's isolation level. A new leader may report a
+    /// value that is too low.
     pub fn end_heard(&self, tp: &TopicPartition) -> Option<Offset> {
         self.board.state().partitions.get(tp)?.end
     }
 
-    /// Whether a partition waits for its leader: nobody has said yet where reading begins, or it could not be read when that was last tried.
-    /// Leaders come and go, so once is nothing to speak of.
+    /// Returns whether the partition's start position is unresolved, or its last fetch failed. This is briefly true during a leader
+    /// change.
     pub fn waits_for_leader(&self, tp: &TopicPartition) -> bool {
         self.board.state().partitions.get(tp).is_some_and(|reading| reading.position.is_none() || reading.unread.is_some())
     }
 
-    /// Why a partition could not be read when that was last tried.
+    /// Returns the error from the last attempt to read the partition, if that attempt failed.
     pub fn trouble(&self, tp: &TopicPartition) -> Option<ClientError> {
         Some(self.board.state().partitions.get(tp)?.unread.as_ref()?.1.again())
     }
 
-    /// Shows transaction markers as records, too.
+    /// Sets whether transaction markers (control records) are delivered as records.
     pub fn show_control(&mut self, shown: bool) {
         self.board.state().control_shown = shown;
     }
 
-    /// For who keeps something of every partition, and pauses those of which it has enough. From now on fetches ask each for no more than
-    /// `share_bytes`, or a batch where those are larger; little is read ahead; and while a partition is paused no fetch waits at the broker, for
-    /// the partition would wait behind it when it is resumed. A poll ends early once such a partition has been heard of again, for what
-    /// [`Consumer::is_behind`] says may have changed.
+    /// Tunes fetching for callers that buffer records of every partition and pause those whose buffer is full.
+    ///
+    /// Each fetch requests at most `share_bytes` per partition, or one batch if that is larger, and prefetching is reduced. While a
+    /// partition is paused, fetches do not wait at the broker, so they cannot delay it when it resumes. [`Consumer::poll`] returns early
+    /// after the first response for a resumed partition, because [`Consumer::is_behind`] may have changed.
     pub fn read_in_turns(&mut self, share_bytes: usize) {
         self.board.state().share_bytes = Some(share_bytes);
     }
 
-    /// Reads exactly these partitions from now on. Fails where one does not exist.
+    /// Replaces the assignment with these partitions. Fails if one does not exist, or if the consumer has subscribed.
     pub async fn assign(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;
         self.board.state().replace(&partitions.iter().cloned().collect());
@@ -178,8 +236,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// The same for ranges of offsets, also in partitions that were paused. Nothing is asked for from a range's end on: a fetch at the log's end
-    /// waits, and all of that broker with it. Records from there on may still come, with those before.
+    /// Like [`Consumer::assign`], but stops fetching each partition at the end of its range, and resumes paused partitions.
+    ///
+    /// Stopping avoids fetches that wait at the log end and delay other partitions. The last fetch may include records past the range.
     pub async fn assign_ranges(&mut self, ranges: &BTreeMap<TopicPartition, Range<Offset>>) -> Result<(), ClientError> {
         self.check(ranges.keys()).await?;
         // Under one lock: the reader could else be at an end before it knows of it.
@@ -193,8 +252,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions, too; those that are read already go on where they are. The positions are of the topics that have these names
-    /// in `as_of`: one that was made again since is told as [`Event::Remade`]. Fails where one does not exist.
+    /// Adds partitions to the assignment. Those already assigned keep their position. Fails if one does not exist.
+    ///
+    /// The positions refer to the topic ids in `as_of`. A topic recreated since then causes [`Event::Remade`].
     pub async fn assign_more(&mut self, partitions: &[(TopicPartition, Position)], as_of: &Cluster) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;
         let mut state = self.board.state();
@@ -208,7 +268,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions no more, which were chosen by hand. Where they were is forgotten, and what was read ahead of them does not come.
+    /// Removes manually assigned partitions, discarding their positions and prefetched records.
     pub fn unassign(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.board.state().remove(partitions);
         self.board.changed.notify_one();
@@ -232,12 +292,13 @@ impl Consumer {
         Ok(())
     }
 
-    /// Joins the group of `group.id` to read these topics. What we get comes as [`Event::Assigned`]. Once per consumer.
+    /// Joins the group `group.id` and subscribes to `topics`. Partitions arrive as [`Event::Assigned`]. A consumer can subscribe only
+    /// once.
     pub async fn subscribe(&mut self, topics: &[TopicName]) -> Result<(), ClientError> {
         self.join(Wanted::Topics(topics.iter().cloned().collect()))
     }
 
-    /// Joins the group to read every topic whose whole name fits, also those that come later.
+    /// Like [`Consumer::subscribe`], for all topics whose entire name matches `pattern`, including those created later.
     pub async fn subscribe_pattern(&mut self, pattern: regex::Regex) -> Result<(), ClientError> {
         self.join(Wanted::whole(&pattern)?)
     }
@@ -256,7 +317,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// The next thing that happens within `wait`; `None` where nothing does. It may be dropped while it waits.
+    /// Returns the next event, or `None` if there is none within `wait`. This method is cancel safe.
     pub async fn poll(&mut self, wait: Duration) -> Result<Option<Event>, ClientError> {
         self.board.deal();
         let until = Instant::now() + wait.min(super::config::DURATION_MAX);
@@ -282,7 +343,7 @@ impl Consumer {
         }
     }
 
-    /// Counts as a poll for `max.poll.interval.ms`, for a caller that gets on with what it has. Does nothing once that time is over.
+    /// Resets the `max.poll.interval.ms` timer during slow processing. Has no effect once the timer has expired.
     pub fn keep_alive(&self) {
         let mut state = self.board.state();
         if !self.board.is_away(&state) {
@@ -290,13 +351,13 @@ impl Consumer {
         }
     }
 
-    /// Whether an event waits that takes this partition away. What is left of its records may be dropped then: it comes again, to whoever
-    /// gets it, from where it was committed.
+    /// Returns whether a queued event revokes this partition or reports it lost. If so, its unprocessed records can be dropped: the next
+    /// owner resumes from the committed offset.
     pub fn is_losing(&self, tp: &TopicPartition) -> bool {
         self.board.state().is_losing(tp)
     }
 
-    /// Reads on from elsewhere; what was read ahead of that partition is forgotten.
+    /// Moves the position of an assigned partition, and discards its prefetched records.
     pub fn seek(&mut self, tp: &TopicPartition, position: Position) -> Result<(), ClientError> {
         let mut state = self.board.state();
         if !state.partitions.contains_key(tp) {
@@ -309,14 +370,14 @@ impl Consumer {
         Ok(())
     }
 
-    /// Stops reading a partition for a while. What was read ahead still comes.
+    /// Suspends fetching from a partition. Prefetched records are still delivered.
     pub fn pause(&mut self, tp: &TopicPartition) {
         if let Some(reading) = self.board.state().partitions.get_mut(tp) {
             (reading.paused, reading.is_unheard) = (true, true);
         }
     }
 
-    /// Reads a paused partition again.
+    /// Resumes fetching from a paused partition.
     pub fn resume(&mut self, tp: &TopicPartition) {
         let mut state = self.board.state();
         let was_paused = state.partitions.get_mut(tp).is_some_and(|reading| std::mem::take(&mut reading.paused));
@@ -325,40 +386,41 @@ impl Consumer {
         self.board.changed.notify_one();
     }
 
-    /// What is being read.
+    /// Returns the assigned partitions.
     pub fn assignment(&self) -> BTreeSet<TopicPartition> {
         self.board.state().partitions.keys().cloned().collect()
     }
 
-    /// The offset after the last [`Event::Records`] of a partition, or where reading begins, once that is known.
+    /// Returns the offset after the partition's last [`Event::Records`], or else its start position; `None` if that is not known yet.
     pub fn position(&self, tp: &TopicPartition) -> Option<Offset> {
         self.board.state().partitions.get(tp).and_then(|reading| reading.position)
     }
 
-    /// The leader epoch of the record before `position`, if that was read lately: what to commit beside it.
+    /// Returns the leader epoch of the record before `position`, if it was consumed recently. Use it for [`CommittedOffset::epoch`].
     pub fn epoch_before(&self, tp: &TopicPartition, position: Offset) -> Option<LeaderEpoch> {
         self.board.state().partitions.get(tp)?.epochs.before(position)
     }
 
-    /// Of which topic, of all that had the name, the caller's position in a partition is; `None` where brokers have no ids.
+    /// Returns the id of the topic that the partition's position refers to; `None` if the brokers do not support topic ids.
     pub fn topic_id(&self, tp: &TopicPartition) -> Option<TopicId> {
         let cluster = self.client.cluster();
         self.board.state().topic_ids([tp].into_iter(), &cluster).into_values().next()
     }
 
-    /// What the group has committed. Waits for transactions that are about to move it.
+    /// Fetches the group's committed offsets. Waits for pending transactional offset commits.
     pub async fn committed(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         self.client.stable_offsets(self.group_id()?, partitions).await
     }
 
-    /// Commits for the group: the offset after the last record that is done. Waits for the coordinator's answer, and fails with the first
-    /// partition that it refuses. A member that the group has put out has nothing to say until it is back: [`ErrorCode::UnknownMemberId`].
+    /// Commits offsets and waits for the coordinator's response. Each offset should be one past the last processed record.
+    ///
+    /// Returns the first partition error. A member removed from the group gets [`ErrorCode::UnknownMemberId`] until it rejoins.
     pub async fn commit(&self, offsets: &[(TopicPartition, CommittedOffset)]) -> Result<(), ClientError> {
         self.commit_each(offsets).await?.into_iter().try_for_each(|(_, done)| done)
     }
 
-    /// The same with what became of each partition: one whose topic is gone does not hide that the others are committed. The answer can be
-    /// waited for beside the reading.
+    /// Like [`Consumer::commit`], but returns a result for each partition. The future does not borrow the consumer, so it can run
+    /// concurrently with polling.
     pub fn commit_each(
         &self,
         offsets: &[(TopicPartition, CommittedOffset)],
@@ -390,13 +452,13 @@ impl Consumer {
         }
     }
 
-    /// Who we are in the group now, for a producer that commits our positions with its transaction
-    /// ([`Producer::send_offsets`](super::Producer::send_offsets)). Fails where [`Consumer::commit`] would, as we are nobody there.
+    /// Returns the current group membership, for [`Producer::send_offsets`](super::Producer::send_offsets). Fails if `group.id` is not
+    /// set, or if the consumer has subscribed but is not currently a member.
     pub fn group_metadata(&self) -> Result<GroupMetadata, ClientError> {
         Ok(GroupMetadata { group: self.group_id()?.to_owned(), membership: speaker(&self.board, self.group.is_some())? })
     }
 
-    /// Where partitions end now, for this consumer's isolation level: what `-e` pins.
+    /// Fetches the partitions' end offsets: the last stable offset with `read_committed`, otherwise the high watermark.
     pub async fn end_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let asked: Vec<(TopicPartition, OffsetSpec)> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
         let each = self.client.admin().list_offsets(&asked, self.board.config.isolation).await?;
@@ -407,13 +469,14 @@ impl Consumer {
         group_id(&self.board)
     }
 
-    /// The client.
+    /// Returns the client that this consumer uses.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Leaves the group and ends the background work. Commit before. Fails where the coordinator does not answer within three seconds: the group
-    /// may wait for the member until its session is over then.
+    /// Leaves the group and stops the consumer. Does not commit offsets.
+    ///
+    /// Fails if the coordinator does not respond within 3 s. The group may then keep the member until its session times out.
     pub async fn close(mut self) -> Result<(), ClientError> {
         if let Some(task) = self.group.take() {
             task.abort();

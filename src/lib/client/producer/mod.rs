@@ -33,7 +33,7 @@ const LIMIT_TOLD_WITHIN: Duration = Duration::from_secs(2);
 /// How large it makes them where it is not told: the `batch.size` of Kafka's own producer.
 const UNTOLD_BATCH_BYTES: usize = 16 << 10;
 
-/// A record to store. Everything is borrowed: the bytes are copied once, into the batch that will travel.
+/// A record to produce. Its bytes are borrowed, and copied once into a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewRecord<'a> {
     /// Its key; null and empty differ.
@@ -42,25 +42,25 @@ pub struct NewRecord<'a> {
     pub value: Option<&'a [u8]>,
     /// Its headers, in order.
     pub headers: &'a [Header<'a>],
-    /// Its time; `None` is now, [`NO_TIME`] none at all.
+    /// The timestamp. `None` means the current time, and [`NO_TIME`] means no timestamp.
     pub timestamp: Option<WallMs>,
-    /// Where it goes; `None` leaves that to the partitioner.
+    /// The target partition. `None` lets the partitioner choose.
     pub partition: Option<PartitionIndex>,
 }
 
-/// The time of a record that has none, as in copies of records of before there were timestamps.
+/// Marks a record as having no timestamp, as in copies of records from old message formats.
 pub const NO_TIME: WallMs = WallMs(-1);
 
-/// Why a record was not taken. Nothing was kept of it.
+/// Why a record was rejected. The record was not buffered.
 #[derive(Debug, thiserror::Error)]
 pub enum PushError {
     /// `buffer.memory` is used up: wait for [`Producer::room`].
     #[error("the buffer is full (buffer.memory)")]
     Full {
-        /// The room that it takes, in bytes.
+        /// The free space needed, in bytes.
         bytes_len: usize,
     },
-    /// No batch can hold it.
+    /// The record exceeds `max.request.size`.
     #[error("the record has {bytes_len} bytes, more than {bytes_max} (max.request.size)")]
     TooLarge {
         /// Bytes of the record.
@@ -71,17 +71,17 @@ pub enum PushError {
     /// The topic has no such partition.
     #[error("{tp}: the topic has {}", partitions_text(*partitions_count))]
     NoPartition {
-        /// As asked for.
+        /// The requested partition.
         tp: TopicPartition,
-        /// How many there are.
+        /// The topic's partition count.
         partitions_count: usize,
     },
-    /// The producer was closed or has failed for good.
+    /// The producer was closed or had a fatal error. See [`TopicWriter::why_closed`].
     #[error("the producer is closed")]
     Closed,
 }
 
-/// The outcome of some records of one partition that travelled together.
+/// The delivery report for one batch of records in one partition.
 #[derive(Debug)]
 pub struct Deliveries {
     tp: TopicPartition,
@@ -91,16 +91,16 @@ pub struct Deliveries {
     may_be_stored: bool,
 }
 
-/// Where records were stored.
+/// The broker's acknowledgement of a record or batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The first record's offset; `None` where the broker did not say (acks=0, or a retry of something already stored).
+    /// The first record's offset; `None` if the broker did not report it (`acks=0`, or a duplicate of an older batch).
     pub base_offset: Option<Offset>,
-    /// The time that the broker gave them, where the topic says so.
+    /// The broker's timestamp, if the topic uses `LogAppendTime`.
     pub append_time: Option<WallMs>,
 }
 
-/// Why records wait. A producer tries on by itself for up to `delivery.timeout.ms`, and a person who waits may be able to help.
+/// The errors that a producer is currently retrying. Use it to report a stall before `delivery.timeout.ms` expires.
 #[derive(Debug, Default)]
 pub struct Setback {
     failure: Mutex<Option<ClientError>>,
@@ -108,19 +108,56 @@ pub struct Setback {
 }
 
 impl Setback {
-    /// The last failure after which some went again; `None` once records were stored since.
+    /// Returns the last retriable error; `None` if records have been acknowledged since.
     pub fn now(&self) -> Option<ClientError> {
         lock(&self.failure).as_ref().map(ClientError::again)
     }
 
-    /// Why the leader of some partition is missing, or the producer id, for which records have waited for 5 s. Others may be stored
-    /// meanwhile.
+    /// Returns the cause if records have waited 5 s for a reachable leader or a producer id. Other partitions may be unaffected.
     pub fn cut_off(&self) -> Option<ClientError> {
         lock(&self.cut_off).as_ref().map(ClientError::again)
     }
 }
 
-/// Stores records. Dropping it drops what has no outcome yet: [`Producer::close`] does not.
+/// Sends records to topics. A background task batches, compresses and retries them.
+///
+/// Get a [`TopicWriter`] from [`Producer::topic`] to write records. Finish with [`Producer::close`]: dropping the producer discards
+/// undelivered records.
+///
+/// # Examples
+///
+/// ```
+/// # use klog::broker::{Server, ServerConfig};
+/// use klog::client::{Client, ClientConfig, NewRecord, Producer};
+/// use klog::types::{Offset, TopicName};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir()?;
+/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let server = Server::start(config).await?;
+/// let client = Client::connect(ClientConfig::new(&server.address().to_string())).await?;
+/// # let new_topic = klog::client::NewTopic { name: "orders".to_owned(), partitions: Some(1), ..Default::default() };
+/// # client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
+/// # client.topic_made(&TopicName::new("orders")?, 1).await?;
+/// let producer = Producer::new(&client, |report| {
+///     if let Err(error) = report.outcome() {
+///         eprintln!("{} records failed: {error}", report.records_count());
+///     }
+/// });
+/// let mut writer = producer.topic(&TopicName::new("orders")?).await?;
+///
+/// // `push` only buffers the record. Its result goes to the callback.
+/// writer.push(&NewRecord { value: Some("first".as_bytes()), ..NewRecord::default() }, 1)?;
+/// // `send` waits for the acknowledgement.
+/// let (_partition, stored) = writer.send(&NewRecord { value: Some("second".as_bytes()), ..NewRecord::default() }).await?;
+/// assert_eq!(stored.base_offset, Offset::new(1));
+///
+/// producer.close().await?;
+/// # server.stop().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Producer {
     client: Client,
@@ -128,7 +165,7 @@ pub struct Producer {
     transactions: Option<Arc<Transactions>>,
 }
 
-/// Takes records for one topic. Each thread that produces has its own.
+/// Writes records to one topic. Use one writer for each producing thread.
 #[derive(Debug)]
 pub struct TopicWriter {
     topic: Arc<Topic>,
@@ -143,25 +180,26 @@ pub struct TopicWriter {
 }
 
 impl Producer {
-    /// A producer with the settings of the client's [`ProducerConfig`](super::ProducerConfig). Every record's outcome goes to
-    /// `on_delivery`, in order within a partition; it is called in the background and must be quick. Where it panics, or the producer is
-    /// dropped, records that are under way get none; after a panic only [`Producer::abort`] and [`Producer::close`] end a transaction before its
-    /// time is over. Needs a tokio runtime around it.
+    /// Creates a producer with the client's [`ProducerConfig`](super::ProducerConfig). Must be called within a Tokio runtime.
+    ///
+    /// `on_delivery` receives the result of every record, in order within each partition. It runs on the background task and must not
+    /// block. If it panics, or the producer is dropped, in-flight records get no report. After a panic, an open transaction stays open
+    /// until [`Producer::abort`], [`Producer::close`] or its timeout.
     pub fn new(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::GoOn)
     }
 
-    /// The same, but once a record of a partition is not stored, none behind it is (as librdkafka's `enable.gapless.guarantee`, by partition).
-    /// Without `enable.idempotence` those that are under way by then may be.
+    /// Like [`Producer::new`], but once a record fails, all later records of its partition fail too. This is librdkafka's
+    /// `enable.gapless.guarantee`, per partition. Without idempotence, records already in flight may still be written.
     pub fn gapless(client: &Client, on_delivery: impl FnMut(&Deliveries) + Send + 'static) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::Stop)
     }
 
-    /// A producer whose records are part of transactions: what is pushed between [`Producer::begin`] and [`Producer::commit`] is seen whole,
-    /// or, after [`Producer::abort`], not at all, by whoever reads committed records. Makes the transactional id ours: a producer that had
-    /// it before is fenced, and what it left open is aborted (KIP-98).
+    /// Creates a transactional producer (KIP-98). Fences any earlier producer with this id, and aborts its open transaction.
     ///
-    /// Fails with [`ClientError::Usage`] without `acks=all` and `enable.idempotence`.
+    /// `read_committed` consumers see the records pushed after [`Producer::begin`] only if the transaction commits.
+    ///
+    /// Fails with [`ClientError::Usage`] unless `acks=all` and `enable.idempotence=true`.
     pub async fn transactional(
         client: &Client,
         transactional_id: &str,
@@ -183,7 +221,7 @@ impl Producer {
         Producer { client: client.clone(), accumulator, transactions }
     }
 
-    /// A writer for a topic, which must exist or be made by the cluster itself (`allow.auto.create.topics`).
+    /// Returns a writer for `topic`. The topic must exist, unless both `allow.auto.create.topics` and the broker allow auto-creation.
     pub async fn topic(&self, topic: &TopicName) -> Result<TopicWriter, ClientError> {
         let known = self.client.topic(topic, self.client.config().allow_auto_create).await?;
         let needs_limit = self.accumulator.config.acks == Acks::None && !lock(&self.accumulator.topics).contains_key(topic);
@@ -219,42 +257,46 @@ impl Producer {
         limits.filter_map(|entry| entry.value?.parse::<usize>().ok()).min().map_or(UNTOLD_BATCH_BYTES, |limit| limit / 2)
     }
 
-    /// Waits until there is as much room as [`PushError::Full`] says.
+    /// Waits until the buffer has `bytes_len` bytes free. Call it after [`PushError::Full`].
     pub async fn room(&self, bytes_len: usize) {
         self.accumulator.room(bytes_len).await;
     }
 
-    /// Sends now what waits for company: the caller knows that no more comes soon.
+    /// Sends buffered records without waiting for `linger.ms`. Returns immediately.
     pub fn nudge(&self) {
         nudge(&self.accumulator);
     }
 
-    /// What tells why records wait, also to another task.
+    /// Returns a handle that reports why delivery is stalled. It can be shared with other tasks.
     pub fn setback(&self) -> Arc<Setback> {
         Arc::clone(&self.accumulator.setback)
     }
 
-    /// Sends everything now and waits until every record has its outcome, also those that others push meanwhile. Whether they are stored is
-    /// told to `on_delivery` alone: this fails only where the background work has ended.
+    /// Sends all buffered records and waits for their results, including those of records pushed during the call.
+    ///
+    /// Delivery failures are reported only to `on_delivery`. This method fails only if the background task has stopped.
     pub async fn flush(&self) -> Result<(), ClientError> {
         self.accumulator.flush().await
     }
 
-    /// Begins a transaction. Records that were pushed before wait for it.
+    /// Begins a transaction. Records pushed while no transaction was open become part of it.
     pub async fn begin(&self) -> Result<(), ClientError> {
         self.transactions()?.begin().await?;
         self.accumulator.wake.notify_one();
         Ok(())
     }
 
-    /// Commits a group's positions as part of the transaction: they hold if it is committed, and only then (KIP-447). `group` says which
-    /// member of which generation speaks, so that a member that lost its partitions cannot commit for them.
+    /// Adds a group's offsets to the transaction, so they are committed only if it commits (KIP-447).
+    ///
+    /// `group` carries the member id and generation, so a member that lost its partitions cannot commit offsets for them.
     pub async fn send_offsets(&self, group: &GroupMetadata, offsets: &[(TopicPartition, CommittedOffset)]) -> Result<(), ClientError> {
         self.transactions()?.send_offsets(group, offsets).await
     }
 
-    /// Stores everything and commits. Where one record or offset was not stored, or the commit is refused, that is the error, and
-    /// [`Producer::abort`] is what is left. After [`ClientError::Fenced`] and [`ClientError::Undecided`] the producer can only be closed. Push nothing meanwhile.
+    /// Flushes and commits the transaction. Do not push records during the call.
+    ///
+    /// If a record, an offset or the commit itself fails, returns that error; call [`Producer::abort`] next. After [`ClientError::Fenced`]
+    /// or [`ClientError::Undecided`], the producer can only be closed.
     pub async fn commit(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         self.accumulator.flush().await?;
@@ -264,8 +306,9 @@ impl Producer {
         ended
     }
 
-    /// Aborts: what was not sent is not sent any more, and nobody who reads committed records sees the rest. Where the coordinator does not
-    /// answer, it does the same once `transaction.timeout.ms` is over, or when this is called again.
+    /// Aborts the transaction. Unsent records are discarded, and `read_committed` consumers skip those already sent.
+    ///
+    /// If the coordinator does not respond, call this again, or let the transaction expire after `transaction.timeout.ms`.
     pub async fn abort(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         transactions.give_up().await;
@@ -280,7 +323,7 @@ impl Producer {
         self.transactions.as_ref().ok_or(ClientError::Usage("cannot use transactions: the producer has no transactional id"))
     }
 
-    /// Flushes and ends the background work. A transaction that is open is aborted.
+    /// Flushes and stops the producer. Aborts an open transaction.
     pub async fn close(self) -> Result<(), ClientError> {
         if self.transactions.as_ref().is_some_and(|transactions| transactions.is_open()) {
             return self.abort().await;
@@ -296,18 +339,18 @@ impl Drop for Producer {
 }
 
 impl TopicWriter {
-    /// Where its records go.
+    /// Returns the topic name.
     pub fn topic(&self) -> &TopicName {
         &self.topic.name
     }
 
-    /// Takes a record; `tag` comes back with its outcome. Never waits. Gives the partition.
+    /// Buffers a record without blocking, and returns its partition. `tag` identifies the record in its [`Deliveries`] report.
     #[inline]
     pub fn push(&mut self, record: &NewRecord<'_>, tag: u64) -> Result<PartitionIndex, PushError> {
         self.push_waited(record, tag, None)
     }
 
-    /// The same from a thread that may wait for room. Not from a task: it would keep the sender from running.
+    /// Like [`TopicWriter::push`], but blocks while the buffer is full. Do not call it from an async task: it could block the sender.
     pub fn push_blocking(&mut self, record: &NewRecord<'_>, tag: u64) -> Result<PartitionIndex, PushError> {
         loop {
             match self.push(record, tag) {
@@ -317,7 +360,7 @@ impl TopicWriter {
         }
     }
 
-    /// Stores one record and waits for its outcome.
+    /// Sends one record and waits for its result. For throughput, use [`TopicWriter::push`].
     pub async fn send(&mut self, record: &NewRecord<'_>) -> Result<(PartitionIndex, Stored), ClientError> {
         let (partition, outcome) = loop {
             let (sender, outcome) = oneshot::channel();
@@ -338,19 +381,20 @@ impl TopicWriter {
         Ok((partition, stored))
     }
 
-    /// The partitions that the topic has now take records only while it has this id: one that is made again under its name gets none, and
-    /// they fail. Brokers that take records by name (before Kafka 4.1) store them until the client has heard of the new one. With another
-    /// id than before, partitions that [`Producer::gapless`] has stopped go on; nothing of the topic may be under way then.
+    /// Binds the topic's current partitions to this topic id, so that their records fail if the topic is deleted and recreated.
+    ///
+    /// Brokers before Kafka 4.1 identify the topic by name, and accept records until the client sees the new id. Pinning a different id
+    /// restarts partitions that [`Producer::gapless`] has stopped; the topic must have no pending records at that time.
     pub fn pin(&mut self, id: Option<TopicId>) {
         self.queues.iter().for_each(|queue| *lock(&queue.pinned) = id);
     }
 
-    /// Batches that this writer begins from now on are packed so, unless `compression.type` names a codec: for who passes records on.
+    /// Sets the codec for this writer's new batches, unless `compression.type` sets one. Use it to keep the source's codec when copying.
     pub fn pack_as(&mut self, compression: Compression) {
         self.pen.compression = compression;
     }
 
-    /// What became of the producer, after [`PushError::Closed`].
+    /// Returns the cause of a [`PushError::Closed`].
     pub fn why_closed(&self) -> ClientError {
         self.accumulator.why_closed()
     }
@@ -418,17 +462,18 @@ impl Deliveries {
         &self.tp
     }
 
-    /// How many records.
+    /// Returns the number of records in the batch.
     pub fn records_count(&self) -> u64 {
         self.tags.iter().map(|(_, count)| u64::from(*count)).sum()
     }
 
-    /// What became of them, all alike.
+    /// Returns the result, which applies to every record in the batch.
     pub fn outcome(&self) -> Result<&Stored, &ClientError> {
         self.outcome.as_ref()
     }
 
-    /// Of records that failed: whether a broker may have them all the same, for an answer got lost or left it open. Sent again, they may be there twice.
+    /// Returns whether failed records may have been written anyway, because a response was lost or inconclusive. Resending them may create
+    /// duplicates.
     pub fn may_be_stored(&self) -> bool {
         self.may_be_stored
     }
@@ -438,14 +483,14 @@ impl Deliveries {
         batch::each_tag(&self.tags)
     }
 
-    /// Tag and offset of each record that was stored at an offset that is known.
+    /// Returns the tag and offset of each delivered record, if the broker reported offsets.
     pub fn offsets(&self) -> impl Iterator<Item = (u64, Offset)> {
         let base = self.outcome.as_ref().ok().and_then(|stored| stored.base_offset);
         let at = move |nth: i64| base.map(|base| base + RecordCount::new(nth));
         self.tags().zip(0..).filter_map(move |(tag, nth)| Some((tag, at(nth)?)))
     }
 
-    /// The records themselves, where they were not stored, with their tags.
+    /// Calls `see` with the tag and contents of each record, if the batch failed.
     pub fn failed(&self, mut see: impl FnMut(u64, &NewRecord<'_>)) {
         if self.failed.is_empty() {
             return;

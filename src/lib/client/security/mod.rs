@@ -16,46 +16,47 @@ pub(super) use tls::secure;
 
 use crate::access::{Password, SaslMechanism};
 
-/// What is set about security, by Kafka's names and librdkafka's.
+/// TLS and SASL configuration. Both Kafka's and librdkafka's property names are supported.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SecurityConfig {
-    /// `security.protocol`: whether the broker wants TLS.
+    /// `security.protocol`: whether to use TLS.
     pub tls: bool,
-    /// `security.protocol`: whether the broker wants a login.
+    /// `security.protocol`: whether to authenticate with SASL.
     pub login: bool,
     /// `sasl.mechanism`.
     pub mechanism: Option<LoginMechanism>,
-    /// `sasl.username`, or what `sasl.jaas.config` says.
+    /// `sasl.username`, or the `username` option of `sasl.jaas.config`.
     pub username: String,
-    /// `sasl.password`, or what `sasl.jaas.config` says.
+    /// `sasl.password`, or the `password` option of `sasl.jaas.config`.
     pub password: Password,
     /// `tokenauth` of `sasl.jaas.config`: user and password are those of a delegation token (KIP-48).
     pub is_delegated: bool,
     /// For [`LoginMechanism::OAuthBearer`].
     pub oauth: OAuthConfig,
-    /// Who may vouch for brokers, or brokers' own certificates.
+    /// Trusted CA certificates or broker certificates.
     pub trusted: TrustStore,
-    /// The client's own certificate.
+    /// The client certificate and key, for mutual TLS.
     pub own: KeyStore,
-    /// `ssl.endpoint.identification.algorithm` is not `https`: a broker's certificate may be for another name.
+    /// Skips host name verification (`ssl.endpoint.identification.algorithm=none`).
     pub any_name: bool,
-    /// `enable.ssl.certificate.verification` is `false`: whoever answers is taken for the broker.
+    /// Accepts any broker certificate (`enable.ssl.certificate.verification=false`). Insecure.
     pub any_certificate: bool,
 }
 
-/// A way in which a client can log in.
+/// A SASL mechanism that the client supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginMechanism {
-    /// As a user who has a password.
+    /// PLAIN or SCRAM, with a username and password.
     Password(SaslMechanism),
-    /// With a token (KIP-255).
+    /// OAUTHBEARER, with a token (KIP-255).
     OAuthBearer,
 }
 
-/// Where tokens come from, and what goes with them. The names are those behind `sasl.oauthbearer.`.
+/// OAUTHBEARER configuration. Property names below omit the `sasl.oauthbearer.` prefix.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OAuthConfig {
-    /// `token.endpoint.url`: the provider's, or `file:` and the path of a token, which is read for each login. Without it the password is the token.
+    /// `token.endpoint.url`: the provider's URL, or a `file:` URL that is read at each authentication. If unset, `sasl.password` is the
+    /// token.
     pub endpoint: Option<String>,
     /// `client.id`.
     pub client_id: String,
@@ -63,11 +64,11 @@ pub struct OAuthConfig {
     pub client_secret: Password,
     /// `scope`; may be empty.
     pub scope: String,
-    /// `header.urlencode`: id, secret and scope are encoded as RFC 6749 has it. Neither Java nor librdkafka does so unless told.
+    /// `header.urlencode`: URL-encodes the client id, secret and scope (RFC 6749). Default: false, as in Java and librdkafka.
     pub is_url_encoded: bool,
-    /// `extensions`, which the broker gets beside the token.
+    /// `extensions`: SASL extensions sent with the token.
     pub extensions: BTreeMap<String, String>,
-    /// `https.ca.location`: who may vouch for the provider. Those who vouch for brokers may not.
+    /// `https.ca.location` (no prefix): the truststore for the token endpoint. The broker truststore is not used for it.
     pub trusted: TrustStore,
 }
 
@@ -80,7 +81,7 @@ impl LoginMechanism {
         }
     }
 
-    /// The one of that name.
+    /// Parses a SASL mechanism name.
     pub fn of_name(name: &str) -> Option<LoginMechanism> {
         SaslMechanism::ALL.map(LoginMechanism::Password).into_iter().chain([LoginMechanism::OAuthBearer]).find(|one| one.name() == name)
     }
@@ -113,8 +114,9 @@ impl SecurityConfig {
         if self.mechanism == Some(LoginMechanism::OAuthBearer) { &self.oauth.client_id } else { &self.username }
     }
 
-    /// Fails, with the file's name, where TLS is wanted and a file for it cannot be used. A client reads them for each connection, and
-    /// would take every broker for one that cannot be reached.
+    /// Checks that the truststore and keystore can be loaded, if TLS is enabled. The error names the file.
+    ///
+    /// The client loads them for each connection, so without this check a bad file is reported as unreachable brokers.
     pub fn check_files(&self) -> io::Result<()> {
         if !self.tls {
             return Ok(());

@@ -29,34 +29,34 @@ const OLD_CIPHER: &str = "unsupported private key encryption; convert the key wi
 
 type Certificates = Vec<CertificateDer<'static>>;
 
-/// Where certificates or a key are.
+/// The location of certificates or a private key.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StoreSource {
-    /// In the file of this path. Certificates that are trusted may be in a folder, too.
+    /// A file path. For a truststore, it may also be a directory.
     File(String),
-    /// In the value of a property, as PEM whose lines may have run together (KIP-651).
+    /// PEM text from a property value. Line breaks are optional (KIP-651).
     Text(Password),
 }
 
-/// Who may vouch for the other side.
+/// The certificates used to verify the peer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TrustStore {
-    /// `ssl.truststore.location` and its like. Without it those whom the system trusts.
+    /// `ssl.truststore.location` or an equivalent property. `None` uses the system truststore.
     pub source: Option<StoreSource>,
-    /// `ssl.truststore.password`. A store in JKS can be read without.
+    /// `ssl.truststore.password`. Optional for JKS.
     pub password: Option<Password>,
 }
 
-/// One's own certificate, with those that vouch for it, and the key to it.
+/// A certificate chain and its private key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeyStore {
-    /// `ssl.keystore.location` and its like.
+    /// `ssl.keystore.location` or an equivalent property.
     pub source: Option<StoreSource>,
-    /// `ssl.key.location` and its like: the key in PEM, where it is not beside the certificate.
+    /// `ssl.key.location` or an equivalent property: the PEM key, if it is stored separately from the certificate.
     pub key: Option<StoreSource>,
     /// `ssl.keystore.password`.
     pub password: Option<Password>,
-    /// `ssl.key.password`, where the key's is another.
+    /// `ssl.key.password`, if it differs from the keystore password.
     pub key_password: Option<Password>,
 }
 
