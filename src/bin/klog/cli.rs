@@ -30,6 +30,24 @@ use crate::exit::{Failure, Silent};
 use crate::output::{self, Talk};
 use crate::rights;
 
+/// The top-level command.
+const ROOT: Verb = Verb {
+    name: "klog",
+    about: "A Kafka-compatible broker, command-line client and local cluster launcher",
+    more: "The client subcommands work with both klog and Apache Kafka clusters. Run 'klog COMMAND -h' for a summary of a subcommand, \
+           or 'klog COMMAND --help' for details and examples.\n\n\
+           Data goes to stdout and diagnostics to stderr. The exit code is 0 on success, 1 on failure and 2 for a usage error.",
+    examples: &[
+        ("klog serve", "Run a broker on 127.0.0.1:9092"),
+        ("seq 1 10 | klog produce numbers", "Produce one record per line"),
+        ("klog consume numbers -e", "Print the records of a topic, then exit"),
+        ("klog cluster up -d", "Start a three-node cluster in the background"),
+    ],
+    flags: &[],
+    verbs: VERBS,
+    run: None,
+};
+
 /// The verbs, in the order in which the help lists them.
 pub const VERBS: &[Verb] = &[
     serve::VERB,
@@ -55,23 +73,33 @@ pub const VERBS: &[Verb] = &[
 
 /// Flags that every verb takes, before or after its name.
 const COMMON: &[Flag] = &[
-    one("brokers", "HOST:PORT,…", "Brokers to ask first [env: KLOG_BROKERS; default: the profile's, a local cluster's, localhost:9092]")
-        .short('b'),
+    one(
+        "brokers",
+        "HOST:PORT,…",
+        "Bootstrap brokers\n\
+         Defaults to the first of: the -F file, KLOG_BROKERS, the profile, a running local cluster, localhost:9092.",
+    )
+    .short('b'),
     many(
         "property",
         "KEY=VALUE",
-        "Set a client property by Kafka's name; klog profile properties lists them [env: KLOG_SASL_PASSWORD is sasl.password]",
+        "Set a Kafka client property (repeatable)\n\
+         'klog profile properties' lists them. The environment variable KLOG_SASL_PASSWORD sets sasl.password.",
     )
     .short('X'),
-    one("properties", "FILE", "Take brokers and client properties from a file of Kafka's tools or of kcat, such as client.properties")
+    one("properties", "FILE", "Read brokers and client properties from a file\nAccepts Kafka's client.properties and kcat's config files.")
         .short('F')
         .live(Live::Files),
-    one("profile", "NAME", "Use the brokers and properties of this profile").live(Live::Profiles),
-    switch("json", "Write one JSON object (a stream: one a line), errors included"),
-    switch("no-headers", "Leave out the header line of tables"),
-    switch("quiet", "Write nothing but data and errors").short('q'),
-    switch("verbose", "Explain what is done").short('v'),
+    one("profile", "NAME", "Use the brokers and client properties of this profile").live(Live::Profiles),
+    switch("json", "Print results and errors as JSON\nPrints one object, or one object per line for streaming output."),
+    switch("no-headers", "Omit the header line of tables"),
+    switch("quiet", "Print only data and errors").short('q'),
+    switch("verbose", "Print more detail").short('v'),
 ];
+
+/// What `-h` prints in place of one line for each flag of [`COMMON`].
+const COMMON_SUMMARY: &str = "Connection: -b BROKERS, -X PROPERTY=VALUE, -F PROPERTIES_FILE, --profile NAME\n\
+                              Output:     --json, --no-headers, -q (quiet), -v (verbose)";
 
 /// What runs a verb.
 pub type Run = fn(&ArgMatches, Talk) -> anyhow::Result<()>;
@@ -82,7 +110,7 @@ pub struct Verb {
     pub name: &'static str,
     /// One line.
     pub about: &'static str,
-    /// The paragraphs below the flags.
+    /// The paragraphs below the flags in `--help` and the man page.
     pub more: &'static str,
     /// Command lines, each with what it does.
     pub examples: &'static [(&'static str, &'static str)],
@@ -103,7 +131,7 @@ pub struct Flag {
     pub short: Option<char>,
     /// What it takes.
     pub takes: Takes,
-    /// One sentence.
+    /// A short summary for `-h` and completions, without a final period. Details for `--help` and the man page may follow a newline.
     pub help: &'static str,
     /// The values it knows, when there is a closed list.
     pub choices: &'static [&'static str],
@@ -238,8 +266,14 @@ impl Flag {
         matches!(self.takes, Takes::One(_) | Takes::Many(_) | Takes::Several(_))
     }
 
+    /// The summary and the details as one paragraph.
+    fn full_help(&self) -> String {
+        self.help.replacen('\n', ". ", 1)
+    }
+
     fn arg(&self) -> Arg {
-        let mut arg = Arg::new(self.long).help(self.help).required(self.required);
+        let summary = self.help.lines().next().unwrap_or_default();
+        let mut arg = Arg::new(self.long).help(summary).long_help(self.full_help()).required(self.required);
         if !self.is_plain() {
             arg = arg.long(self.long);
             if let Some(letter) = self.short {
@@ -257,7 +291,9 @@ impl Flag {
             Takes::Rest(value) => arg.value_name(value).num_args(0..).trailing_var_arg(true).value_parser(ValueParser::os_string()),
         };
         if !self.choices.is_empty() {
-            arg = arg.value_parser(self.choices.to_vec());
+            // clap would also list the choices in `-h`, where they do not fit on the line.
+            let long_help = format!("{} [possible values: {}]", self.full_help(), self.choices.join(", "));
+            arg = arg.value_parser(self.choices.to_vec()).hide_possible_values(true).long_help(long_help);
         } else if self.named || matches!(self.live, Live::Topics | Live::Groups) || matches!(self.takes, Takes::Plain(_) | Takes::Plains(_))
         {
             arg = arg.value_parser(named);
@@ -268,7 +304,7 @@ impl Flag {
 
 /// An empty name is that of a shell's variable that was never set.
 fn named(text: &str) -> Result<String, &'static str> {
-    if text.is_empty() { Err("a name has at least one character") } else { Ok(text.to_owned()) }
+    if text.is_empty() { Err("must not be empty") } else { Ok(text.to_owned()) }
 }
 
 impl Verb {
@@ -277,20 +313,17 @@ impl Verb {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(self.name)
+        let below: Vec<String> = [self.more.to_owned(), examples(self.examples)].into_iter().filter(|text| !text.is_empty()).collect();
+        Command::new(self.name)
             .aliases(self.alias())
             .about(self.about)
             .args(self.flags.iter().map(Flag::arg))
             .subcommands(self.verbs.iter().map(Verb::command))
             .subcommand_required(self.run.is_none())
             .arg_required_else_help(self.run.is_none())
-            .disable_help_subcommand(true);
-        // Everything long goes below the flags, so that -h and --help are one text.
-        let below: Vec<String> = [self.more.to_owned(), examples(self.examples)].into_iter().filter(|text| !text.is_empty()).collect();
-        if !below.is_empty() {
-            command = command.after_help(below.join("\n\n"));
-        }
-        command
+            .disable_help_subcommand(true)
+            .after_help(COMMON_SUMMARY)
+            .after_long_help(below.join("\n\n"))
     }
 }
 
@@ -304,17 +337,12 @@ fn examples(examples: &[(&str, &str)]) -> String {
 
 /// The whole command line as clap knows it.
 pub fn command() -> Command {
-    Command::new("klog")
+    ROOT.command()
         .version(env!("CARGO_PKG_VERSION"))
-        .about("A Kafka-compatible broker, the tool that fills and reads it, and a launcher of local clusters")
         .max_term_width(100)
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .disable_help_subcommand(true)
         // Answered before anything is parsed: it goes without a verb.
-        .arg(Arg::new("help-json").long("help-json").action(ArgAction::SetTrue).help("Print all verbs and flags as JSON"))
-        .args(COMMON.iter().map(|flag| flag.arg().global(true).help_heading("For every verb")))
-        .subcommands(VERBS.iter().map(Verb::command))
+        .arg(Arg::new("help-json").long("help-json").action(ArgAction::SetTrue).help("Print all subcommands and flags as JSON"))
+        .args(COMMON.iter().map(|flag| flag.arg().global(true).hide_short_help(true).help_heading("Global options")))
 }
 
 /// Whether `name` is a verb.
@@ -353,16 +381,16 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<()> {
         return Ok(Talk::default().object(&pages::help_json())?);
     }
     let command = command();
-    let words = habits::respelled(&command, asking_for_help(words))?;
+    let (words, command_name) = habits::respelled(&command, asking_for_help(words))?;
     let matches = match command.try_get_matches_from(words) {
         Ok(matches) => matches,
-        Err(error) => return refuse(&error),
+        Err(error) => return refuse(&error, &command_name),
     };
     let mut verbs = VERBS;
     let (mut at, mut path) = (&matches, Vec::new());
     loop {
         let Some((name, inner)) = at.subcommand() else {
-            return Err(Failure::usage("no verb was given").hint("klog --help lists them").into());
+            return Err(Failure::usage("missing subcommand").hint("see 'klog --help'").into());
         };
         let verb = verbs.iter().find(|verb| verb.name == name).expect("clap knows only the verbs of the table");
         path.push(name);
@@ -390,7 +418,7 @@ fn asking_for_help(mut words: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// `--help` and `--version` are answers; everything else clap says is a mistake on the command line.
-fn refuse(error: &clap::Error) -> anyhow::Result<()> {
+fn refuse(error: &clap::Error, command_name: &str) -> anyhow::Result<()> {
     if !error.use_stderr() {
         error.print()?;
         return Ok(());
@@ -399,12 +427,12 @@ fn refuse(error: &clap::Error) -> anyhow::Result<()> {
         error.print()?;
         return Err(Silent(crate::exit::USAGE).into());
     }
-    let (message, hint) = told(&error.render().to_string());
+    let (message, hint) = told(&error.render().to_string(), command_name);
     Err(Failure::usage(message).hint(habits::of_others(error).unwrap_or(hint)).into())
 }
 
 /// What is wrong and what to do, out of clap's paragraphs.
-fn told(text: &str) -> (String, String) {
+fn told(text: &str, command_name: &str) -> (String, String) {
     // How to give a flag's name as a value is no help to somebody who mistyped a flag.
     let is_noise = |line: &&str| line.is_empty() || line.starts_with("Usage:") || line.contains("as a value, use '-- ");
     let mut lines = text.lines().map(str::trim).filter(|line| !is_noise(line)).peekable();
@@ -413,7 +441,9 @@ fn told(text: &str) -> (String, String) {
         message.push(' ');
         message.push_str(missing);
     }
-    let hints = lines.map(|line| line.trim_start_matches("tip: ").trim_end_matches('.').replace("For more information, try", "more by"));
+    let see_help = format!("see '{command_name} --help'");
+    let hints = lines.map(|line| line.trim_start_matches("tip: ").trim_end_matches('.').trim_matches(['[', ']']));
+    let hints = hints.map(|line| line.replace("For more information, try '--help'", &see_help));
     (message, hints.collect::<Vec<_>>().join("; "))
 }
 
@@ -430,6 +460,42 @@ mod tests {
     #[test]
     fn help_fits_100_columns() {
         check_help(&mut command(), "klog");
+    }
+
+    /// Calls `check` with every command and its `-h` and `--help` texts, not wrapped.
+    fn for_each_help(check: fn(&Verb, &str, &str)) {
+        let mut root = command().term_width(10_000).max_term_width(10_000);
+        root.build();
+        let mut pending = vec![(root, &ROOT)];
+        while let Some((mut command, verb)) = pending.pop() {
+            check(verb, &command.render_help().to_string(), &command.render_long_help().to_string());
+            pending.extend(command.get_subcommands().cloned().zip(verb.verbs));
+        }
+    }
+
+    #[test]
+    fn short_help_fits_one_screen_and_names_every_flag() {
+        for_each_help(|verb, short, _| {
+            assert!(short.lines().count() <= 36, "too many lines:\n{short}");
+            for line in short.lines() {
+                assert!(line.chars().count() <= 80, "{}: move details after a newline: {line}", verb.name);
+            }
+            for flag in verb.flags.iter().chain(COMMON).filter(|flag| !flag.is_plain()) {
+                let name = flag.short.map_or_else(|| format!(" --{}", flag.long), |letter| format!(" -{letter}"));
+                assert!(short.contains(&name), "{}:{name} is missing", verb.name);
+            }
+        });
+    }
+
+    #[test]
+    fn long_help_has_details_choices_and_examples() {
+        for_each_help(|verb, short, long| {
+            let flags = verb.flags.iter().chain(COMMON).flat_map(|flag| flag.help.lines().chain(flag.choices.iter().copied()));
+            for text in flags.chain(verb.more.lines()).chain(verb.examples.iter().map(|(line, _)| *line)) {
+                assert!(long.contains(text), "{}: missing from --help: {text}", verb.name);
+            }
+            assert!(!short.contains("Examples:"), "{short}");
+        });
     }
 
     #[test]
@@ -455,12 +521,14 @@ mod tests {
     #[test]
     fn mistakes_are_one_sentence_and_a_hint() {
         for (words, message, hint) in [
-            (&["klog", "man"][..], "the following required arguments were not provided: <DIR>", "more by '--help'"),
-            (&["klog", "produce", "--nope"], "unexpected argument '--nope' found", "more by '--help'"),
-            (&["klog", "consme"], "unrecognized subcommand 'consme'", "a similar subcommand exists: 'consume'; more by '--help'"),
+            (&["klog", "man"][..], "the following required arguments were not provided: <DIR>", "see 'klog man --help'"),
+            (&["klog", "produce", "--nope"], "unexpected argument '--nope' found", "see 'klog produce --help'"),
+            (&["klog", "-b", "group", "topic", "ls", "--zzz"], "unexpected argument '--zzz' found", "see 'klog topic list --help'"),
+            (&["klog", "consme"], "unrecognized subcommand 'consme'", "a similar subcommand exists: 'consume'; see 'klog --help'"),
         ] {
+            let (words, command_name) = habits::respelled(&command(), words.iter().map(OsString::from).collect()).unwrap();
             let error = command().try_get_matches_from(words).unwrap_err();
-            assert_eq!(told(&error.render().to_string()), (message.to_owned(), hint.to_owned()));
+            assert_eq!(told(&error.render().to_string(), &command_name), (message.to_owned(), hint.to_owned()));
         }
     }
 
@@ -499,7 +567,7 @@ mod tests {
 
     #[test]
     fn every_verb_has_an_example_that_can_be_typed() {
-        VERBS.iter().for_each(check_examples);
+        check_examples(&ROOT);
     }
 
     fn check_help(command: &mut Command, name: &str) {

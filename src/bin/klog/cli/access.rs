@@ -3,59 +3,60 @@
 use super::{Flag, Live, Verb, many, one, plain, plains, switch};
 use crate::cmd::{acl, quota, user};
 
-const NAME: Flag = plain("user", "USER", "The user").required();
-const MECHANISM: Flag = one("mechanism", "NAME", "Of this mechanism alone [default: both]").choices(&["SCRAM-SHA-256", "SCRAM-SHA-512"]);
-const ITERATIONS: Flag = one("iterations", "N", "How often the password is stretched, 4096 to 16384 [default: as before, else 4096]");
+const NAME: Flag = plain("user", "USER", "User name").required();
+const MECHANISM: Flag =
+    one("mechanism", "NAME", "SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]").choices(&["SCRAM-SHA-256", "SCRAM-SHA-512"]);
+const ITERATIONS: Flag = one("iterations", "N", "SCRAM iteration count, 4096 to 16384\nDefaults to the user's current count, or 4096.");
 const FROM_STDIN: Flag = switch("password-stdin", "Read the password from the first line of stdin");
-const YES: Flag = switch("yes", "Do not ask").short('y');
-const DRY: Flag = switch("dry-run", "Only check whether it could be done");
+const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
+const DRY: Flag = switch("dry-run", "Validate the change without making it");
 /// Brokers have no trial for these.
-const SHOW: Flag = switch("dry-run", "Only show what would be done");
+const SHOW: Flag = switch("dry-run", "Show the changes without making them");
 
-const PASSWORD: &str = "The password is asked for on the terminal, or taken from KLOG_NEW_PASSWORD or from stdin (--password-stdin). \
-                        Brokers get it salted and stretched, never as it is.";
+const PASSWORD: &str = "The password comes from stdin (--password-stdin), KLOG_NEW_PASSWORD or a prompt. Only a salted hash is sent to \
+                        the brokers.";
 
 pub const USER: Verb = Verb {
     name: "user",
-    about: "Make and remove the users that log in with SCRAM",
+    about: "Manage SCRAM users",
     more: "",
-    examples: &[("klog user create alice", "asks for her password"), ("klog user list", "who can log in")],
+    examples: &[("klog user create alice", "Create a user, prompting for the password"), ("klog user list", "List all users")],
     flags: &[],
     verbs: &[
         Verb {
             name: "list",
-            about: "List users and how their passwords are kept",
+            about: "List users with their SCRAM mechanisms and iteration counts",
             more: "",
-            examples: &[("klog user list", "who can log in")],
-            flags: &[plains("user", "USER", "Users [default: all]")],
+            examples: &[("klog user list", "List all users")],
+            flags: &[plains("user", "USER", "User names [default: all]")],
             verbs: &[],
             run: Some(user::list),
         },
         Verb {
             name: "create",
-            about: "Make a user",
+            about: "Create a user",
             more: PASSWORD,
-            examples: &[("pass show alice | klog user create alice --password-stdin", "with a password from elsewhere")],
+            examples: &[("pass show alice | klog user create alice --password-stdin", "Read the password from a password manager")],
             flags: &[NAME, MECHANISM, ITERATIONS, FROM_STDIN],
             verbs: &[],
             run: Some(user::create),
         },
         Verb {
             name: "password",
-            about: "Give a user another password",
+            about: "Change a user's password",
             more: PASSWORD,
-            examples: &[("klog user password alice --password-stdin < secret", "as a script does it")],
+            examples: &[("klog user password alice --password-stdin < secret", "Read the new password from a file")],
             flags: &[NAME, MECHANISM, ITERATIONS, FROM_STDIN],
             verbs: &[],
             run: Some(user::password),
         },
         Verb {
             name: "delete",
-            about: "Remove users, or one of their credentials",
-            more: "Their rules (klog acl) and quotas stay. So do connections over which they have logged in, until these have to log in again, \
-                   which brokers ask for where connections.max.reauth.ms is set.",
-            examples: &[("klog user delete alice --dry-run", "what would be taken away")],
-            flags: &[plains("user", "USER", "Users").required(), MECHANISM, YES, SHOW],
+            about: "Delete users, or their credentials for one mechanism",
+            more: "The users' ACLs and quotas are kept. Their open connections stay authenticated until they must re-authenticate, \
+                   which brokers require only if connections.max.reauth.ms is set.",
+            examples: &[("klog user delete alice --dry-run", "Show which credentials would be deleted")],
+            flags: &[plains("user", "USER", "User names").required(), MECHANISM, YES, SHOW],
             verbs: &[],
             run: Some(user::delete),
         },
@@ -63,24 +64,28 @@ pub const USER: Verb = Verb {
     run: None,
 };
 
-const OF_USER: Flag = one("user", "NAME", "Of this user");
-const OF_CLIENT: Flag = one("client-id", "NAME", "Of clients that name themselves so");
-const OF_IP: Flag = one("ip", "ADDRESS", "Of clients from this address");
-const OF_USERS: Flag = switch("user-defaults", "Of all users without a quota of their own");
-const OF_CLIENTS: Flag = switch("client-defaults", "Of all client ids without a quota of their own");
-const OF_IPS: Flag = switch("ip-defaults", "Of all addresses without a quota of their own");
+const OF_USER: Flag = one("user", "NAME", "Quota for this user");
+const OF_CLIENT: Flag = one("client-id", "NAME", "Quota for this client ID");
+const OF_IP: Flag = one("ip", "ADDRESS", "Quota for this IP address");
+const OF_USERS: Flag = switch("user-defaults", "Default quota for users without their own");
+const OF_CLIENTS: Flag = switch("client-defaults", "Default quota for client IDs without their own");
+const OF_IPS: Flag = switch("ip-defaults", "Default quota for IP addresses without their own");
 
 pub const QUOTA: Verb = Verb {
     name: "quota",
-    about: "Limit how much clients may ask of the brokers",
-    more: "Limits by Kafka's names: producer_byte_rate and consumer_byte_rate (bytes a second), request_percentage (of one thread's time), \
-           controller_mutation_rate (partitions made or deleted a second); of addresses connection_creation_rate.\n\n\
-           They hold on each broker. Of several that fit a client the most special counts: user and client id together, then the user, \
-           then the client id. As in Kafka a rate is taken over the last 11 s: a client whose single requests are worth seconds of its \
-           quota gets more than that.",
+    about: "Manage client quotas",
+    more: "Quota keys:\n\
+           producer_byte_rate        bytes produced per second\n\
+           consumer_byte_rate        bytes fetched per second\n\
+           request_percentage        percentage of one thread's time\n\
+           controller_mutation_rate  partitions created or deleted per second\n\
+           connection_creation_rate  connections per second (IP addresses only)\n\n\
+           Quotas apply per broker. If several match a client, the most specific wins: user and client ID together, then user, then \
+           client ID. As in Kafka, rates are measured over the last 11 s, so a client can exceed its quota if a single request uses \
+           several seconds of it.",
     examples: &[
-        ("klog quota set --user alice producer_byte_rate=1048576", "1 MiB a second"),
-        ("klog quota set --client-defaults request_percentage=200", "two threads for each client id"),
+        ("klog quota set --user alice producer_byte_rate=1048576", "Limit alice to producing 1 MiB/s"),
+        ("klog quota set --client-defaults request_percentage=200", "Limit each client ID to the time of two threads"),
     ],
     flags: &[],
     verbs: &[
@@ -88,7 +93,7 @@ pub const QUOTA: Verb = Verb {
             name: "list",
             about: "List quotas",
             more: "",
-            examples: &[("klog quota list --client-id batch", "what one client is allowed")],
+            examples: &[("klog quota list --client-id batch", "Show the quotas of one client ID")],
             flags: &[OF_USER, OF_USERS, OF_CLIENT, OF_CLIENTS, OF_IP, OF_IPS],
             verbs: &[],
             run: Some(quota::list),
@@ -97,17 +102,29 @@ pub const QUOTA: Verb = Verb {
             name: "set",
             about: "Set quotas",
             more: "",
-            examples: &[("klog quota set producer_byte_rate=1048576 --client-id batch", "a mebibyte a second")],
-            flags: &[plains("limit", "KEY=VALUE", "Limits").required(), OF_USER, OF_USERS, OF_CLIENT, OF_CLIENTS, OF_IP, OF_IPS, DRY],
+            examples: &[(
+                "klog quota set producer_byte_rate=1048576 --client-id batch",
+                "Limit the client ID 'batch' to producing 1 MiB/s",
+            )],
+            flags: &[
+                plains("limit", "KEY=VALUE", "Quota keys and values\n'klog quota --help' lists the keys.").required(),
+                OF_USER,
+                OF_USERS,
+                OF_CLIENT,
+                OF_CLIENTS,
+                OF_IP,
+                OF_IPS,
+                DRY,
+            ],
             verbs: &[],
             run: Some(quota::set),
         },
         Verb {
             name: "remove",
-            about: "Take quotas away",
+            about: "Remove quotas",
             more: "",
-            examples: &[("klog quota remove --client-id batch", "all of its limits")],
-            flags: &[plains("limit", "KEY", "Limits [default: all]"), OF_USER, OF_USERS, OF_CLIENT, OF_CLIENTS, OF_IP, OF_IPS, DRY],
+            examples: &[("klog quota remove --client-id batch", "Remove all quotas of one client ID")],
+            flags: &[plains("limit", "KEY", "Quota keys [default: all]"), OF_USER, OF_USERS, OF_CLIENT, OF_CLIENTS, OF_IP, OF_IPS, DRY],
             verbs: &[],
             run: Some(quota::remove),
         },
@@ -130,53 +147,68 @@ const OPERATIONS: &[&str] = &[
     "idempotent-write",
     "two-phase-commit",
 ];
-const OPERATION: Flag = plains("operation", "OPERATION", "What they may do").choices(OPERATIONS);
-const WHO: Flag = many("user", "NAME", "The user; '*' is everybody").named();
-const TOPIC: Flag = many("topic", "TOPIC", "This topic").short('t').live(Live::Topics);
-const GROUP: Flag = many("group", "GROUP", "This consumer group").short('g').live(Live::Groups);
-const TXN_ID: Flag = many("txn-id", "ID", "This transactional id").named();
-const CLUSTER: Flag = switch("cluster", "The cluster itself");
-const FROM: Flag = one("from", "ADDRESS", "When they call from this address [default: any]");
+const OPERATION: Flag = plains("operation", "OPERATION", "Operations, e.g. read, write, describe or all").choices(OPERATIONS);
+const WHO: Flag = many("user", "NAME", "User name, or '*' for all users (repeatable)").named();
+const TOPIC: Flag = many("topic", "TOPIC", "Topic name or 'PREFIX*' (repeatable)").short('t').live(Live::Topics);
+const GROUP: Flag = many("group", "GROUP", "Consumer group ID or 'PREFIX*' (repeatable)").short('g').live(Live::Groups);
+const TXN_ID: Flag = many("txn-id", "ID", "Transactional ID or 'PREFIX*' (repeatable)").named();
+const CLUSTER: Flag = switch("cluster", "The cluster resource");
+const FROM: Flag = one("from", "ADDRESS", "Client IP address [default: any]");
 
 pub const ACL: Verb = Verb {
     name: "acl",
-    about: "Say who may do what with topics, groups and the cluster",
-    more: "Rules count where the brokers have an authorizer (authorizer.class.name); there, who has no rights may do nothing. \
-           The name of a topic, group or transactional id that ends in * stands for all that begin so; * alone is all there are, and as a \
-           user everybody. Where another client has ended a whole name with a star, that is shown and removed as \\*.\n\n\
-           To read, write, delete or alter is also to describe, and to alter-configs is also to describe-configs. What is denied stays denied, \
-           whatever else is allowed.",
+    about: "Manage access control lists (ACLs)",
+    more: "ACLs are enforced only if the brokers have an authorizer (authorizer.class.name). By default it denies everything that no \
+           ACL allows. Deny ACLs take precedence over allow ACLs. Allowing read, write, delete or alter also allows describe, and \
+           allowing alter-configs also allows describe-configs.\n\n\
+           A topic, group or transactional ID that ends in * is a prefix pattern. * alone matches every resource of that type, or every \
+           user. If another client created an ACL whose literal name ends in *, that character is shown as \\*; write it the same way \
+           to remove the ACL.",
     examples: &[
-        ("klog acl add read --user alice --topic orders --group billing", "alice consumes orders in the group billing"),
-        ("klog acl add write create --user bob --topic 'logs-*'", "bob writes to topics that begin with logs-, and makes them"),
-        ("klog acl list --topic orders", "who may do what with a topic"),
+        ("klog acl add read --user alice --topic orders --group billing", "Allow alice to consume 'orders' in the group 'billing'"),
+        ("klog acl add write create --user bob --topic 'logs-*'", "Allow bob to create and produce to topics that start with 'logs-'"),
+        ("klog acl list --topic orders", "List the ACLs that apply to a topic"),
     ],
     flags: &[],
     verbs: &[
         Verb {
             name: "list",
-            about: "List access rules",
-            more: "With a topic, group or the like all rules that count for it, also those of its beginning and those for all; with a user also \
-                   those for everybody.",
-            examples: &[("klog acl list --user alice", "what alice may do")],
+            about: "List ACLs",
+            more: "A resource filter lists every ACL that applies to the resource, including prefixed and wildcard ACLs. --user also \
+                   lists the ACLs for all users.",
+            examples: &[("klog acl list --user alice", "List the ACLs that apply to alice")],
             flags: &[WHO, TOPIC, GROUP, TXN_ID, CLUSTER],
             verbs: &[],
             run: Some(acl::list),
         },
         Verb {
             name: "add",
-            about: "Allow something, or deny it",
-            more: "Each operation counts for all that it can be done with: `read --topic orders --group billing` is two rules.",
-            examples: &[("klog acl add all --user '*' --topic secret --deny --from 10.0.0.7", "nothing of it goes there")],
-            flags: &[OPERATION.required(), WHO, TOPIC, GROUP, TXN_ID, CLUSTER, FROM, switch("deny", "Deny it instead"), SHOW],
+            about: "Add ACLs that allow or deny operations",
+            more: "Adds one ACL for each combination of user, resource and operation that is valid for the resource. For example, 'read \
+                   --topic orders --group billing' adds two ACLs per user.",
+            examples: &[(
+                "klog acl add all --user '*' --topic secret --deny --from 10.0.0.7",
+                "Deny all access to a topic from one IP address",
+            )],
+            flags: &[
+                OPERATION.required(),
+                WHO,
+                TOPIC,
+                GROUP,
+                TXN_ID,
+                CLUSTER,
+                FROM,
+                switch("deny", "Deny the operations instead of allowing them"),
+                SHOW,
+            ],
             verbs: &[],
             run: Some(acl::add),
         },
         Verb {
             name: "remove",
-            about: "Remove access rules",
-            more: "All that say just what is named, whatever else they say.",
-            examples: &[("klog acl remove --user alice", "all that was said of alice")],
+            about: "Remove ACLs",
+            more: "Removes every ACL that matches the filters exactly. Omitted filters match anything.",
+            examples: &[("klog acl remove --user alice", "Remove all of alice's ACLs")],
             flags: &[
                 OPERATION,
                 WHO,
@@ -185,10 +217,10 @@ pub const ACL: Verb = Verb {
                 TXN_ID,
                 CLUSTER,
                 FROM,
-                switch("deny", "Only those that deny"),
-                switch("all", "All rules"),
+                switch("deny", "Remove only deny ACLs"),
+                switch("all", "Remove all ACLs"),
                 YES,
-                switch("dry-run", "Only show which"),
+                switch("dry-run", "Show the matching ACLs without removing them"),
             ],
             verbs: &[],
             run: Some(acl::remove),

@@ -3,20 +3,23 @@
 use super::{Flag, Live, Verb, many, one, plain, plains, rest, switch};
 use crate::cmd::cluster;
 
-const NAME: Flag = one("name", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]").live(Live::Clusters);
-const CLUSTER: Flag = plain("cluster", "NAME", "Which cluster [default: KLOG_CLUSTER, else the only one, else dev]").live(Live::Clusters);
-const NODES: Flag = plains("node", "N", "Nodes by their numbers");
-const SET: Flag = many("set", "KEY=VALUE", "Set a broker key by Kafka's name, on every node");
-const YES: Flag = switch("yes", "Do not ask").short('y');
+const NAME: Flag = one("name", "NAME", "Local cluster name\nDefaults to KLOG_CLUSTER, then to the only existing cluster, then to 'dev'.")
+    .live(Live::Clusters);
+const CLUSTER: Flag =
+    plain("cluster", "NAME", "Local cluster name\nDefaults to KLOG_CLUSTER, then to the only existing cluster, then to 'dev'.")
+        .live(Live::Clusters);
+const NODES: Flag = plains("node", "N", "Node IDs");
+const SET: Flag = many("set", "KEY=VALUE", "Set a broker config on every node (repeatable)");
+const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
 
 pub const VERB: Verb = Verb {
     name: "cluster",
-    about: "Run local clusters of real nodes, break them and mend them; look into any cluster",
+    about: "Run local clusters, inject faults, and inspect any cluster",
     more: "",
     examples: &[
-        ("klog cluster up -d", "three nodes in the background, for this machine"),
-        ("klog cluster run -- ./my-tests.sh", "tests with a cluster of their own"),
-        ("klog cluster kill 2", "what if node 2 crashes?"),
+        ("klog cluster up -d", "Start three nodes in the background"),
+        ("klog cluster run -- ./my-tests.sh", "Run tests against a temporary cluster"),
+        ("klog cluster kill 2", "Simulate a crash of node 2"),
     ],
     flags: &[],
     verbs: &[
@@ -48,30 +51,40 @@ pub const VERB: Verb = Verb {
 
 const UP: Verb = Verb {
     name: "up",
-    about: "Start a local cluster, or what of it does not run",
-    more: "Returns, or with no -d goes on to show what happens, once every node has acknowledged a record that all nodes hold. \
-           Its brokers are written to stdout. Without -d, ^C takes the cluster down; a second one at once. The data stay either way, \
-           and the next up goes on with them. If anything goes wrong at the start, all of it is undone. Of a cluster that runs the ports stay, \
-           missing topics are made, and new settings wait for a restart. One that was down has its preferred replicas lead again, as after \
-           a restart.\n\n\
-           The file of -f is YAML: name, nodes (a number, or a list of {id, port, settings}), port, data, settings (broker keys of every \
-           node) and topics ({NAME: {partitions, replicas, configs}}). Flags win over it. Settings are kept for later starts; with -f, those of \
-           the file take the place of all that were set before.",
+    about: "Start a local cluster, or restart its stopped nodes",
+    more: "Waits until every node has acknowledged a fully replicated record, then prints the broker addresses to stdout. A failed \
+           start is rolled back.\n\n\
+           Without -d, the command stays in the foreground and shows cluster events. Ctrl-C stops the cluster gracefully, and a second \
+           Ctrl-C stops it immediately. The data is kept for the next 'klog cluster up'.\n\n\
+           If the cluster is already running, its ports stay the same, missing topics are created, and config changes take effect at \
+           the next restart. If it was down, leadership returns to the preferred replicas.\n\n\
+           Keys of the YAML file (-f):\n\
+           name      cluster name\n\
+           nodes     a count, or a list of {id, port, settings}\n\
+           port      port of the first node\n\
+           data      data directory\n\
+           settings  broker configs for every node\n\
+           topics    {NAME: {partitions, replicas, configs}}\n\n\
+           Flags override the file. Broker configs are saved for later starts. With -f, the file's configs replace all saved ones.",
     examples: &[
-        ("klog cluster up -d", "three nodes at 127.0.0.1:9092, 9093 and 9094"),
-        ("klog cluster up -n 5 --name big --port auto -d", "another cluster, on ports that are free"),
-        ("klog cluster up -f cluster.yaml", "as the file says, in the foreground"),
+        ("klog cluster up -d", "Start three nodes on 127.0.0.1:9092, 9093 and 9094"),
+        ("klog cluster up -n 5 --name big --port auto -d", "Start a second cluster with five nodes on free ports"),
+        ("klog cluster up -f cluster.yaml", "Start the cluster defined in a file, in the foreground"),
     ],
     flags: &[
-        plain("cluster", "NAME", "Its name [default: that in KLOG_CLUSTER, else dev]"),
-        one("nodes", "N", "How many nodes [default: those that there are, else 3]").short('n'),
-        one("name", "NAME", "Its name"),
-        one("data", "DIR", "Where the nodes' data folders are [default: $XDG_DATA_HOME/klog/clusters/NAME]").live(Live::Folders),
-        one("port", "PORT|auto", "The port of the first node, the others follow; auto takes free ones [default: 9092]"),
-        switch("detach", "Leave the nodes in the background").short('d'),
-        one("file", "FILE", "Describe the cluster by a YAML file").short('f').live(Live::Files),
+        plain("cluster", "NAME", "Cluster name [default: KLOG_CLUSTER, or dev]"),
+        one("nodes", "N", "Number of nodes [default: 3 for a new cluster]\nAn existing cluster keeps its nodes by default.").short('n'),
+        one("name", "NAME", "Same as the NAME argument"),
+        one("data", "DIR", "Parent of the nodes' data directories\nDefaults to $XDG_DATA_HOME/klog/clusters/NAME.").live(Live::Folders),
+        one(
+            "port",
+            "PORT|auto",
+            "Port of the first node [default: 9092]\nThe other nodes use the following ports. 'auto' picks free ports.",
+        ),
+        switch("detach", "Run the cluster in the background").short('d'),
+        one("file", "FILE", "Read the cluster definition from a YAML file").short('f').live(Live::Files),
         SET,
-        many("unset", "KEY", "Take the value of a broker key back that an earlier up set"),
+        many("unset", "KEY", "Remove a saved broker config (repeatable)"),
     ],
     verbs: &[],
     run: Some(cluster::up::run),
@@ -79,38 +92,43 @@ const UP: Verb = Verb {
 
 const RUN: Verb = Verb {
     name: "run",
-    about: "Run a command with a throw-away cluster",
-    more: "Starts the nodes on free ports, waits until each has acknowledged a record, runs the command, and removes everything. \
-           The command finds the brokers in KLOG_BROKERS and BOOTSTRAP_SERVERS, and klog itself first in its PATH; \
-           klog cluster kill and the like act on this cluster, by KLOG_CLUSTER. \
-           Its exit code is returned; 1 where it was 0 and a node died that nobody killed. Nothing of the cluster stays behind, \
-           unless klog itself is killed while no node runs. ^C is the command's to deal with; where a signal has ended it, what it has started is ended too, \
-           except daemons (setsid) and what ignores SIGHUP.",
+    about: "Run a command against a temporary cluster",
+    more: "Starts a cluster on free ports, waits until every node has acknowledged a record, runs the command, and removes the cluster. \
+           Nothing is left behind unless klog itself is killed while no node is running.\n\n\
+           The command gets the broker addresses in KLOG_BROKERS and BOOTSTRAP_SERVERS, and this klog first in its PATH. KLOG_CLUSTER \
+           is set, so 'klog cluster kill' and similar subcommands act on this cluster.\n\n\
+           Exits with the command's exit code, or with 1 if the command succeeded but a node crashed unexpectedly. Ctrl-C goes to the \
+           command. If a signal terminates the command, its child processes are terminated too, except daemons (setsid) and processes \
+           that ignore SIGHUP.",
     examples: &[
-        ("klog cluster run -- ./my-tests.sh", "tests with brokers of their own"),
-        ("klog cluster run -n 1 --set num.partitions=6 -- sh", "a shell with a broker"),
+        ("klog cluster run -- ./my-tests.sh", "Run tests against a temporary three-node cluster"),
+        ("klog cluster run -n 1 --set num.partitions=6 -- sh", "Open a shell with a temporary broker"),
     ],
-    flags: &[one("nodes", "N", "How many nodes [default: 3]").short('n'), SET, rest("command", "CMD", "The command and its arguments")],
+    flags: &[
+        one("nodes", "N", "Number of nodes [default: 3]").short('n'),
+        SET,
+        rest("command", "CMD", "Command to run, with its arguments"),
+    ],
     verbs: &[],
     run: Some(cluster::run::run),
 };
 
 const STATUS: Verb = Verb {
     name: "status",
-    about: "Show the nodes of a local cluster",
-    more: "The state of a node is running, paused, stopped, killed (by klog cluster kill) or died. Fails if a node died. With -v \
-           it shows where the data are.",
-    examples: &[("klog cluster status --watch", "what each node does, while it changes")],
-    flags: &[CLUSTER, NAME, switch("watch", "Show it again every second")],
+    about: "Show the state of each node in a local cluster",
+    more: "A node's state is running, paused, stopped, killed (by 'klog cluster kill') or died (exited unexpectedly). The command fails \
+           if a node died. Use -v to show the data directories.",
+    examples: &[("klog cluster status --watch", "Watch the node states")],
+    flags: &[CLUSTER, NAME, switch("watch", "Refresh every second")],
     verbs: &[],
     run: Some(cluster::status::run),
 };
 
 const KILL: Verb = Verb {
     name: "kill",
-    about: "Kill nodes as a crash would (SIGKILL)",
+    about: "Kill nodes to simulate a crash (SIGKILL)",
     more: "",
-    examples: &[("klog cluster kill 2", "what if node 2 crashes?")],
+    examples: &[("klog cluster kill 2", "Simulate a crash of node 2")],
     flags: &[NODES.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::kill),
@@ -118,25 +136,25 @@ const KILL: Verb = Verb {
 
 const PAUSE: Verb = Verb {
     name: "pause",
-    about: "Let nodes stand still (SIGSTOP): silent, but not gone",
-    more: "Nobody tells the clients of a node that hangs: its system goes on taking what they send, and they wait for their own timeout \
-           (socket.timeout.ms of librdkafka, 60 s; request.timeout.ms of Java, 30 s), though another node leads within a second. So once the \
-           others do without the node, this command closes its clients' connections and they go on at once. --hang leaves them open: that is \
-           what your clients live through when a broker of any kind really hangs.",
+    about: "Pause nodes to simulate a hang (SIGSTOP)",
+    more: "Another node takes over leadership within a second, but the paused node's connections stay open. Its clients would wait for \
+           their own timeout: 60 s in librdkafka (socket.timeout.ms) or 30 s in Java (request.timeout.ms). This command therefore \
+           closes the node's client connections once the node is fenced, so that clients fail over immediately. Use --hang to see how \
+           your clients behave when a broker really hangs.",
     examples: &[
-        ("klog cluster pause 2", "node 2 falls silent, its clients are sent on"),
-        ("klog cluster pause 2 --hang", "how long do my own clients wait for a broker that hangs?"),
+        ("klog cluster pause 2", "Pause node 2 and disconnect its clients"),
+        ("klog cluster pause 2 --hang", "Test how long clients wait for a hung broker"),
     ],
-    flags: &[NODES.required(), NAME, switch("hang", "Leave the connections of clients open")],
+    flags: &[NODES.required(), NAME, switch("hang", "Leave client connections open")],
     verbs: &[],
     run: Some(cluster::nodes::pause),
 };
 
 const RESUME: Verb = Verb {
     name: "resume",
-    about: "Let paused nodes go on",
+    about: "Resume paused nodes",
     more: "",
-    examples: &[("klog cluster resume 2", "node 2 speaks again")],
+    examples: &[("klog cluster resume 2", "Resume node 2")],
     flags: &[NODES.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::resume),
@@ -144,9 +162,9 @@ const RESUME: Verb = Verb {
 
 const STOP: Verb = Verb {
     name: "stop",
-    about: "Stop nodes cleanly: they hand over what they lead first",
+    about: "Stop nodes gracefully, transferring leadership first",
     more: "",
-    examples: &[("klog cluster stop 2", "node 2 goes, and nobody notices")],
+    examples: &[("klog cluster stop 2", "Perform a controlled shutdown of node 2")],
     flags: &[NODES.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::stop),
@@ -154,9 +172,9 @@ const STOP: Verb = Verb {
 
 const START: Verb = Verb {
     name: "start",
-    about: "Start nodes that do not run, on the ports that they had",
-    more: "Returns once they take records. Where all were down, preferred replicas lead again, as after a restart.",
-    examples: &[("klog cluster start 2", "node 2 comes back and catches up")],
+    about: "Start stopped nodes on their previous ports",
+    more: "Waits until the nodes accept records. If all nodes were down, leadership returns to the preferred replicas.",
+    examples: &[("klog cluster start 2", "Start node 2 and let it catch up")],
     flags: &[NODES.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::start),
@@ -164,52 +182,64 @@ const START: Verb = Verb {
 
 const RESTART: Verb = Verb {
     name: "restart",
-    about: "Stop nodes cleanly and start them again",
-    more: "All of them where none is named; those that do not run are started first. --rolling takes one after the other and waits in between \
-           until no partition lacks a replica, so all other nodes have to run. After a restart of all, preferred replicas that \
-           are in sync lead again, unless auto.leader.rebalance.enable is off.",
-    examples: &[("klog cluster restart --rolling", "every node, while clients go on")],
-    flags: &[NODES, NAME, switch("rolling", "One after the other")],
+    about: "Restart nodes gracefully",
+    more: "Restarts all nodes if none is given. Nodes that are not running are started first. After a restart of all nodes, leadership \
+           returns to the preferred replicas that are in the ISR, unless auto.leader.rebalance.enable is false.",
+    examples: &[("klog cluster restart --rolling", "Restart every node while the cluster stays available")],
+    flags: &[
+        NODES,
+        NAME,
+        switch(
+            "rolling",
+            "Restart one node at a time\n\
+             Waits between nodes until no partition is under-replicated, so all other nodes must be running.",
+        ),
+    ],
     verbs: &[],
     run: Some(cluster::nodes::restart),
 };
 
 const ISOLATE: Verb = Verb {
     name: "isolate",
-    about: "Cut nodes off from all others",
-    more: "Nothing passes in either direction and nothing is refused: to the others they are silent. klog cluster heal mends it.",
-    examples: &[("klog cluster isolate 1", "can the others go on without node 1?")],
-    flags: &[NODES.required(), NAME, switch("clients", "Cut them off from clients too")],
+    about: "Isolate nodes from the rest of the cluster",
+    more: "Blocks traffic silently in both directions; connections are not refused. Undo it with 'klog cluster heal'.",
+    examples: &[("klog cluster isolate 1", "Test whether the cluster works while node 1 is unreachable")],
+    flags: &[NODES.required(), NAME, switch("clients", "Also block client traffic")],
     verbs: &[],
     run: Some(cluster::faults::isolate),
 };
 
 const PARTITION: Verb = Verb {
     name: "partition",
-    about: "Cut two sets of nodes off from each other",
+    about: "Create a network partition between two sets of nodes",
     more: "",
-    examples: &[("klog cluster partition 1 2,3", "node 1 on one side, 2 and 3 on the other")],
-    flags: &[plain("one", "A", "Nodes of one side: 1 or 1,2").required(), plain("other", "B", "Nodes of the other side").required(), NAME],
+    examples: &[("klog cluster partition 1 2,3", "Separate node 1 from nodes 2 and 3")],
+    flags: &[
+        plain("one", "A", "Node IDs on one side, e.g. 1 or 1,2").required(),
+        plain("other", "B", "Node IDs on the other side").required(),
+        NAME,
+    ],
     verbs: &[],
     run: Some(cluster::faults::partition),
 };
 
 const DELAY: Verb = Verb {
     name: "delay",
-    about: "Let each message that a node sends to others wait",
-    more: "0 takes the delay away. From half of broker.session.timeout.ms on, which is 1000 in a local cluster, the node takes itself \
-           for cut off again and again.",
-    examples: &[("klog cluster delay 2 50", "node 2 is 50 ms away")],
-    flags: &[plain("node", "N", "The node").required(), plain("ms", "MS", "Milliseconds").required(), NAME],
+    about: "Delay the messages that a node sends to other nodes",
+    more: "A delay of 0 removes the fault. If the delay is at least half of broker.session.timeout.ms (1000 in a local cluster), the \
+           node repeatedly considers itself isolated.",
+    examples: &[("klog cluster delay 2 50", "Add 50 ms of latency to node 2")],
+    flags: &[plain("node", "N", "Node ID").required(), plain("ms", "MS", "Delay in milliseconds").required(), NAME],
     verbs: &[],
     run: Some(cluster::faults::delay),
 };
 
 const HEAL: Verb = Verb {
     name: "heal",
-    about: "Take away what isolate, partition and delay did",
-    more: "For all nodes where none is named. klog cluster up does so too where no node runs; start and restart do not.",
-    examples: &[("klog cluster heal", "the network is whole again")],
+    about: "Remove the network faults of isolate, partition and delay",
+    more: "Heals all nodes if none is given. 'klog cluster up' also removes the faults if no node is running; 'start' and 'restart' \
+           keep them.",
+    examples: &[("klog cluster heal", "Remove all network faults")],
     flags: &[NODES, NAME],
     verbs: &[],
     run: Some(cluster::faults::heal),
@@ -218,35 +248,38 @@ const HEAL: Verb = Verb {
 const ADD: Verb = Verb {
     name: "add",
     about: "Add a node to a running cluster",
-    more: "It follows the metadata, and votes where a voter has left before. Once there are three nodes all of them vote, so that the metadata \
-           outlive any one. Partitions that are there stay where they are: klog topic replicas gives them more.",
-    examples: &[("klog cluster add", "one more node, on a port that is free")],
-    flags: &[NAME, one("port", "PORT|auto", "Its port [default: auto]")],
+    more: "The node joins the controller quorum as an observer, or as a voter if a voter was removed earlier. When a cluster reaches \
+           three nodes, all three become voters, so the metadata survives the loss of any one. Existing partitions are not reassigned; \
+           use 'klog topic replicas' for that.",
+    examples: &[("klog cluster add", "Add a node on a free port")],
+    flags: &[NAME, one("port", "PORT|auto", "Port of the new node [default: auto]")],
     verbs: &[],
     run: Some(cluster::members::add),
 };
 
 const DECOMMISSION: Verb = Verb {
     name: "decommission",
-    about: "Move all partitions off a node, then take it out of the cluster for good",
-    more: "Its data are removed in the end. Refused where the other nodes are too few for the replicas of a partition, or could elect no \
-           controller. Whatever ends it early, partitions that it was still moving stay where they were; moves that others began go on.",
-    examples: &[("klog cluster decommission 3 --dry-run", "what would move, and where to")],
-    flags: &[plain("node", "N", "The node").required(), NAME, YES, switch("dry-run", "Only show what would move")],
+    about: "Reassign a node's partitions, then remove it permanently",
+    more: "Deletes the node's data at the end. Fails if the remaining nodes are too few for a partition's replication factor, or could \
+           not elect a controller. If the command stops early, its unfinished reassignments are cancelled; reassignments started by \
+           others continue.",
+    examples: &[("klog cluster decommission 3 --dry-run", "Show the reassignment plan for removing node 3")],
+    flags: &[plain("node", "N", "Node ID").required(), NAME, YES, switch("dry-run", "Show the reassignments without making them")],
     verbs: &[],
     run: Some(cluster::members::decommission),
 };
 
 const LOGS: Verb = Verb {
     name: "logs",
-    about: "Show what nodes said",
-    more: "--follow takes in nodes that are added, where none is named. It ends with a cluster of klog cluster run.",
-    examples: &[("klog cluster logs 2 -f", "what node 2 says, as it says it")],
+    about: "Print the log output of nodes",
+    more: "If no node is given, --follow includes nodes that are added later. For a cluster started by 'klog cluster run', it exits \
+           when that cluster is removed.",
+    examples: &[("klog cluster logs 2 -f", "Follow the log of node 2")],
     flags: &[
-        plains("node", "N", "Nodes by their numbers [default: all]"),
+        plains("node", "N", "Node IDs [default: all]"),
         NAME,
-        switch("follow", "Go on with what comes").short('f'),
-        one("tail", "LINES", "Only the last lines of each"),
+        switch("follow", "Keep printing new lines").short('f'),
+        one("tail", "LINES", "Print only the last LINES lines of each node"),
     ],
     verbs: &[],
     run: Some(cluster::logs::run),
@@ -254,9 +287,9 @@ const LOGS: Verb = Verb {
 
 const DOWN: Verb = Verb {
     name: "down",
-    about: "Stop all nodes of a local cluster; the data stay",
+    about: "Stop a local cluster and keep its data",
     more: "",
-    examples: &[("klog cluster down", "until the next klog cluster up")],
+    examples: &[("klog cluster down", "Stop the cluster; 'klog cluster up' starts it again")],
     flags: &[CLUSTER, NAME],
     verbs: &[],
     run: Some(cluster::end::down),
@@ -264,10 +297,10 @@ const DOWN: Verb = Verb {
 
 const RM: Verb = Verb {
     name: "rm",
-    about: "Remove a local cluster with all its data",
-    more: "Refused while a node of it runs.",
-    examples: &[("klog cluster down && klog cluster rm -y", "stop it and forget it")],
-    flags: &[CLUSTER, NAME, YES, switch("dry-run", "Only show what would be removed")],
+    about: "Delete a local cluster and all its data",
+    more: "Fails if any node is running. Run 'klog cluster down' first.",
+    examples: &[("klog cluster down && klog cluster rm -y", "Stop the cluster and delete it")],
+    flags: &[CLUSTER, NAME, YES, switch("dry-run", "Show what would be deleted")],
     verbs: &[],
     run: Some(cluster::end::rm),
 };
@@ -276,7 +309,7 @@ const LIST: Verb = Verb {
     name: "list",
     about: "List local clusters",
     more: "",
-    examples: &[("klog cluster list --json", "names, states and addresses, for a script")],
+    examples: &[("klog cluster list --json", "Print names, states and addresses as JSON")],
     flags: &[],
     verbs: &[],
     run: Some(cluster::end::list),
@@ -284,24 +317,28 @@ const LIST: Verb = Verb {
 
 const INFO: Verb = Verb {
     name: "info",
-    about: "Show what any cluster is: brokers, controller, quorum, features, APIs",
+    about: "Show any cluster's brokers, controller, features and APIs",
     more: "",
-    examples: &[("klog cluster info -b kafka.example:9092", "of an Apache Kafka cluster")],
-    flags: &[switch("apis", "The versions of every request that each broker takes, too")],
+    examples: &[("klog cluster info -b kafka.example:9092", "Inspect a remote Apache Kafka cluster")],
+    flags: &[switch("apis", "Also list the API versions that each broker supports")],
     verbs: &[],
     run: Some(cluster::ask::info),
 };
 
 const ELECT: Verb = Verb {
     name: "elect",
-    about: "Have the preferred replica of partitions lead them again",
-    more: "All partitions where no topic is named.",
-    examples: &[("klog cluster elect orders:0,1", "two partitions of one topic")],
+    about: "Run a preferred or unclean leader election",
+    more: "Moves leadership back to the preferred replicas. Applies to all partitions if no topic is given.",
+    examples: &[("klog cluster elect orders:0,1", "Elect the preferred leaders of partitions 0 and 1")],
     flags: &[
-        plains("topic", "TOPIC[:N,…]", "Topics, or partitions of them").live(Live::Topics),
-        switch("unclean", "Let a replica that is not in sync lead where no other lives: acknowledged records may be lost"),
+        plains("topic", "TOPIC[:N,…]", "Topics, optionally with partitions [default: all]").live(Live::Topics),
+        switch(
+            "unclean",
+            "Allow a leader from outside the ISR (can lose data)\n\
+             Applies if no in-sync replica is alive. Acknowledged records may be lost.",
+        ),
         YES,
-        switch("dry-run", "Only show who would lead, or could"),
+        switch("dry-run", "Show the candidates without electing them"),
     ],
     verbs: &[],
     run: Some(cluster::ask::elect),
@@ -309,9 +346,9 @@ const ELECT: Verb = Verb {
 
 const QUORUM: Verb = Verb {
     name: "quorum",
-    about: "Show the quorum that holds the metadata of any cluster",
+    about: "Show any cluster's controller quorum",
     more: "",
-    examples: &[("klog cluster quorum -b kafka.example:9092", "of an Apache Kafka cluster")],
+    examples: &[("klog cluster quorum -b kafka.example:9092", "Inspect a remote Apache Kafka cluster")],
     flags: &[],
     verbs: &[],
     run: Some(cluster::ask::quorum),

@@ -137,7 +137,7 @@ fn plain(flags: &'static [Flag], number: usize) -> Option<&'static Flag> {
 /// A name is whatever somebody chose, so it is never expanded, and quoted where it is offered. `COMP_WORDS` is of no use for the line:
 /// colons and `=` divide words there.
 const BASH: &str = r#"
-# Names that there are now.
+# Complete topic, group, profile and cluster names.
 _klog_live() {
     local program="${1##*/}" head="${COMP_LINE:0:COMP_POINT}" quote="" word piece names="" name
     local -a before line verb=()
@@ -184,7 +184,7 @@ const ZSH: &str = r#"_klog() {
         words=(klog "${${words[1]:t}#klog-}" "${(@)words[2,-1]}")
         ((CURRENT += 1))
     fi
-    # Names that there are now.
+    # Complete topic, group, profile and cluster names.
     local -a names=(${(f)"$(klog --complete $((CURRENT - 2)) "${(@Q)words[2,-1]}" 2>/dev/null)"})
     if (($#names)); then
         compset -P 1 '--*='
@@ -198,7 +198,7 @@ _klog_table() {"#;
 
 /// While it completes, fish tells nothing of the line behind the cursor.
 const FISH: &str = r#"
-# Names that there are now.
+# Complete topic, group, profile and cluster names.
 function __klog_has_names
     set -l before (commandline -opc)
     set -l word (commandline -ct)

@@ -3,52 +3,52 @@
 use super::{Flag, Live, Verb, one, plain, plains, switch};
 use crate::cmd::{config, profile};
 
-const BROKER: Flag = one("broker", "ID", "Of this broker alone");
-const DRY: Flag = switch("dry-run", "Only check whether it could be done");
-const KEYS: Flag = plains("key", "KEY", "Settings");
+const BROKER: Flag = one("broker", "ID", "Only this broker");
+const DRY: Flag = switch("dry-run", "Validate the change without making it");
+const KEYS: Flag = plains("key", "KEY", "Config keys");
 
 pub const CONFIG: Verb = Verb {
     name: "config",
-    about: "Show and change the settings of brokers",
-    more: "Settings of topics: klog topic config.",
+    about: "Show and change broker configs",
+    more: "For topic configs, use 'klog topic config'.",
     examples: &[
-        ("klog config get log.retention.ms", "what each broker has, and from where"),
-        ("klog config set log.retention.ms=86400000", "for all brokers, while they run"),
+        ("klog config get log.retention.ms", "Show the value and its source on each broker"),
+        ("klog config set log.retention.ms=86400000", "Set the default retention to one day, without a restart"),
     ],
     flags: &[],
     verbs: &[
         Verb {
             name: "get",
-            about: "Show settings of every broker and where their values come from",
-            more: "Without KEY, settings that have Kafka's default are shown with -v only.",
-            examples: &[("klog config get log.retention.ms", "what each broker has, and from where")],
+            about: "Show each broker's config values and their sources",
+            more: "Without KEY, configs that have Kafka's default value are shown only with -v.",
+            examples: &[("klog config get log.retention.ms", "Show the value and its source on each broker")],
             flags: &[KEYS, BROKER],
             verbs: &[],
             run: Some(config::get),
         },
         Verb {
             name: "describe",
-            about: "Show settings with every place that gives them a value, and what they are for",
+            about: "Show configs with their descriptions and all their sources",
             more: "",
-            examples: &[("klog config describe num.io.threads", "what it is for, and whether it can change now")],
+            examples: &[("klog config describe num.io.threads", "Show what a config does and whether it is dynamic")],
             flags: &[KEYS, BROKER],
             verbs: &[],
             run: Some(config::describe),
         },
         Verb {
             name: "set",
-            about: "Give settings a value while the brokers run",
-            more: "Without --broker it is the default of all brokers. What only counts at the start of a broker is refused by it.",
-            examples: &[("klog config set log.retention.ms=3600000 --broker 1", "one broker keeps an hour")],
-            flags: &[plains("value", "KEY=VALUE", "Settings and values").required(), BROKER, DRY],
+            about: "Set dynamic broker configs",
+            more: "Without --broker, sets the cluster-wide default. Brokers reject configs that can only be set at startup.",
+            examples: &[("klog config set log.retention.ms=3600000 --broker 1", "Set the default retention to one hour on broker 1")],
+            flags: &[plains("value", "KEY=VALUE", "Config keys and values").required(), BROKER, DRY],
             verbs: &[],
             run: Some(config::set),
         },
         Verb {
             name: "unset",
-            about: "Take values back that were set while the brokers run",
+            about: "Remove dynamic broker configs",
             more: "",
-            examples: &[("klog config unset log.retention.ms --broker 1", "as the others do")],
+            examples: &[("klog config unset log.retention.ms --broker 1", "Remove the override on broker 1")],
             flags: &[KEYS.required(), BROKER, DRY],
             verbs: &[],
             run: Some(config::unset),
@@ -57,17 +57,19 @@ pub const CONFIG: Verb = Verb {
     run: None,
 };
 
-const PROFILE_NAME: Flag = plain("name", "NAME", "The profile").live(Live::Profiles);
+const PROFILE_NAME: Flag = plain("name", "NAME", "Profile name").live(Live::Profiles);
 
 pub const PROFILE: Verb = Verb {
     name: "profile",
-    about: "Keep brokers and client properties under a name",
-    more: "Profiles are in $XDG_CONFIG_HOME/klog/config.yaml (or ~/.config). A verb uses the one that --profile names, else the \
-           current one; -b comes before it, and KLOG_BROKERS before the current one. The properties of a profile, and with them its password, are for its own \
-           brokers; only with both -b and --profile they are used with others.",
+    about: "Manage connection profiles (brokers and client properties)",
+    more: "Profiles are stored in $XDG_CONFIG_HOME/klog/config.yaml (by default under ~/.config). Commands use the profile given by \
+           --profile, or else the current profile. -b overrides the brokers of either, and KLOG_BROKERS overrides the current \
+           profile.\n\n\
+           A profile's properties, including its password, are used only with its own brokers. To use them with other brokers, pass \
+           both -b and --profile.",
     examples: &[
-        ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "a profile, made or changed"),
-        ("klog profile use prod", "for every verb from now on"),
+        ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "Create or update the profile 'prod'"),
+        ("klog profile use prod", "Use 'prod' by default"),
     ],
     flags: &[],
     verbs: &[
@@ -75,20 +77,20 @@ pub const PROFILE: Verb = Verb {
             name: "list",
             about: "List profiles",
             more: "",
-            examples: &[("klog profile list --no-headers | cut -f1", "only the names")],
+            examples: &[("klog profile list --no-headers | cut -f1", "Print only the names")],
             flags: &[],
             verbs: &[],
             run: Some(profile::list),
         },
         Verb {
             name: "set",
-            about: "Make a profile of -b, -F and -X, or change what they name",
-            more: "What the file of -F says is copied; where it names other brokers, the profile begins anew. \
-                   Properties that klog does not have are named and not used, as with every verb; nor are \
-                   group.id, group.instance.id and enable.auto.commit, which are about another program.",
+            about: "Create or update a profile from -b, -F and -X",
+            more: "The properties in the -F file are copied into the profile. If the file names different brokers, the profile's \
+                   previous properties are removed. Unsupported properties in the file are reported and ignored. The file's group.id, \
+                   group.instance.id and enable.auto.commit are ignored too, because they belong to another application.",
             examples: &[
-                ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "a profile, made or changed"),
-                ("klog profile set cloud -F client.properties", "brokers and login that Kafka's tools or kcat have already"),
+                ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "Create or update the profile 'prod'"),
+                ("klog profile set cloud -F client.properties", "Import brokers and credentials from a Kafka or kcat config file"),
             ],
             flags: &[PROFILE_NAME.required()],
             verbs: &[],
@@ -96,27 +98,28 @@ pub const PROFILE: Verb = Verb {
         },
         Verb {
             name: "properties",
-            about: "List the properties of clients, for -X",
-            more: "KLOG_SASL_PASSWORD in the environment is sasl.password (under OAUTHBEARER the token, or the client's secret where none is set), where other users of the machine do not see it.",
-            examples: &[("klog profile properties | grep ssl", "how brokers are trusted")],
+            about: "List the client properties that -X accepts",
+            more: "The environment variable KLOG_SASL_PASSWORD sets sasl.password without exposing it in the process list. With \
+                   OAUTHBEARER it holds the token, or the client secret if none is set.",
+            examples: &[("klog profile properties | grep ssl", "List the TLS properties")],
             flags: &[],
             verbs: &[],
             run: Some(profile::properties),
         },
         Verb {
             name: "unset",
-            about: "Take properties out of a profile",
+            about: "Remove properties from a profile",
             more: "",
-            examples: &[("klog profile unset prod client.id", "the default again")],
-            flags: &[PROFILE_NAME.required(), plains("key", "KEY", "Properties").required()],
+            examples: &[("klog profile unset prod client.id", "Go back to the default client ID")],
+            flags: &[PROFILE_NAME.required(), plains("key", "KEY", "Client property names").required()],
             verbs: &[],
             run: Some(profile::unset),
         },
         Verb {
             name: "use",
-            about: "Make a profile the current one; without NAME, none",
+            about: "Set the current profile, or clear it if NAME is omitted",
             more: "",
-            examples: &[("klog profile use prod", "for every verb from now on")],
+            examples: &[("klog profile use prod", "Use 'prod' by default")],
             flags: &[PROFILE_NAME],
             verbs: &[],
             run: Some(profile::use_it),
@@ -125,8 +128,12 @@ pub const PROFILE: Verb = Verb {
             name: "delete",
             about: "Delete a profile",
             more: "",
-            examples: &[("klog profile delete prod -y", "forget it")],
-            flags: &[PROFILE_NAME.required(), switch("yes", "Do not ask").short('y'), switch("dry-run", "Only check whether it is there")],
+            examples: &[("klog profile delete prod -y", "Delete the profile without confirmation")],
+            flags: &[
+                PROFILE_NAME.required(),
+                switch("yes", "Do not ask for confirmation").short('y'),
+                switch("dry-run", "Only check that the profile exists"),
+            ],
             verbs: &[],
             run: Some(profile::delete),
         },

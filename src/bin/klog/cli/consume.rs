@@ -5,69 +5,122 @@ use crate::cmd;
 
 pub const VERB: Verb = Verb {
     name: "consume",
-    about: "Read records, and follow what comes",
-    more: "Positions (-o): start, end, stored, N, +N (after the start), -N (before the end), @TIME, and ranges of them: N:M, :end, \
-           @T1:T2, @TIME:+1h. The end of a range is not included. +N and -N count offsets, which markers of transactions, aborted and \
-           compacted records have too; --tail counts records. TIME is RFC 3339, a date, epoch seconds or milliseconds, or a duration \
-           back such as -1h. A date or time without an offset is local (TZ). In a group, a position counts where the group has \
-           committed nothing yet. A position beyond the end is the end, but a range N:M is waited for. A time is the first offset with \
-           that timestamp or a later one, which may be the marker of a transaction; where timestamps do not rise, it and --tail are \
-           not exact: that reads no further back than a run of old records. Partitions that are added while it follows, and with -r \
-           topics that are made, are read from their start.\n\n\
-           A group's commits follow what the reader has taken from stdout, once a second (-X auto.commit.interval.ms, \
-           -X enable.auto.commit=false for none), and a member ends when all is taken. The first 1000 records go through a pipe one by \
-           one, so that `| head -2` commits two; later ones in steps as large as the reader keeps up with. What a reader has in a buffer \
-           of its own counts as taken.\n\n\
-           --order time waits for every partition that may have an older record; one that has nothing new is waited for \
-           no longer than a fifth of a second, and a leader that is silent no longer than five seconds, unless there is an end \
-           (-e) up to which all are read.\n\n\
-           Formats (-f), as in kcat:\n\
-           %t topic  %p partition  %o offset  %k key  %v value (also %s)  %K %V their sizes (-1 for null; also %S)\n\
-           %R value size as 4 bytes  %h headers n=v,…  %h{…} each header through a format (%k name, %v value)\n\
-           %H number of headers  %T timestamp in ms  %d RFC 3339  %d{strftime}  %e leader epoch\n\
-           %x %y producer id and epoch  %a{compression} %a{timestamp-type} %a{txn} %a{control}\n\
-           %[ %| %] log start, last stable offset, high watermark  %i number of the record  %% a percent sign\n\
-           Modifiers: {hex} {base64} {json} of bytes; {hex} {big8..big64} {little8..little64} of numbers",
+    about: "Consume records and print them to stdout",
+    more: "By default, reads from the start and keeps waiting for new records. Partitions added in the meantime, and new topics that \
+           match -r, are read from their start.\n\n\
+           Positions (-o):\n\
+           start    the log start offset\n\
+           end      the end of the partition\n\
+           stored   the group's committed offset\n\
+           N        offset N\n\
+           +N       N offsets after the start\n\
+           -N       N offsets before the end\n\
+           @TIME    the first offset with a timestamp at or after TIME\n\
+           FROM:TO  a range that excludes TO: N:M, :end, @T1:T2, @TIME:+1h\n\n\
+           +N and -N count offsets, including those of transaction markers, aborted records and records removed by compaction; use \
+           --tail to count records. A position past the end means the end, but a range N:M waits for its offsets.\n\n\
+           TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as -1h. Without a UTC offset it is local \
+           time (TZ). @TIME can resolve to a transaction marker, and is approximate if timestamps are out of order.\n\n\
+           Commits (-g):\n\
+           An offset is committed only after its record has been read from stdout, and klog waits for that before it exits. It commits \
+           once per second; change this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first 1000 records go \
+           through a pipe one at a time, so '| head -2' commits exactly two. Later records go in batches sized to the reading program's \
+           speed. Data that this program has buffered counts as read.\n\n\
+           Output format (-f), as in kcat:\n\
+           %t      topic\n\
+           %p      partition\n\
+           %o      offset\n\
+           %k      key\n\
+           %v, %s  value\n\
+           %K      key size (-1 for null)\n\
+           %V, %S  value size (-1 for null)\n\
+           %R      value size as 4 bytes\n\
+           %h      headers as name=value,…\n\
+           %h{…}   each header in a nested format (%k name, %v value)\n\
+           %H      number of headers\n\
+           %T      timestamp in milliseconds\n\
+           %d      timestamp in RFC 3339; %d{…} takes a strftime format\n\
+           %e      leader epoch\n\
+           %x, %y  producer ID, producer epoch\n\
+           %a{…}   attribute: compression, timestamp-type, txn or control\n\
+           %[      log start offset\n\
+           %|      last stable offset\n\
+           %]      high watermark\n\
+           %i      record number\n\
+           %%      percent sign\n\n\
+           Byte fields take the modifiers {hex}, {base64} and {json}, e.g. %v{hex}. Numbers take {hex}, {big8} to {big64} and {little8} \
+           to {little64}.",
     examples: &[
-        ("klog consume orders -e -f '%p %o %k: %s\\n'", "all there is, with partition, offset and key"),
-        ("klog consume orders -o @-1h:end -J", "the last hour as JSON lines"),
-        ("klog consume orders --tail 10", "the ten newest records of all partitions, then what comes"),
-        ("klog consume __consumer_offsets -e", "what groups committed, decoded"),
-        ("klog consume orders -g billing -c 100", "the next hundred records of a group"),
+        ("klog consume orders -e -f '%p %o %k: %s\\n'", "Print all records with partition, offset and key, then exit"),
+        ("klog consume orders -o @-1h:end -J", "Print the last hour as JSON lines"),
+        ("klog consume orders --tail 10", "Print the ten newest records across all partitions, then wait for more"),
+        ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
+        ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
     ],
     flags: &[
-        plains("from", "TOPIC", "Topics").live(Live::Topics),
-        many("topic", "TOPIC", "A topic").short('t').live(Live::Topics),
-        switch("regex", "Topics are regular expressions, each matching a whole name").short('r'),
-        one("partitions", "N,…", "Only these partitions: 0,1,5-7").short('p'),
-        one("group", "GROUP", "As a member of this consumer group").short('g').live(Live::Groups),
-        one("protocol", "WHICH", "The group's protocol: consumer is that of KIP-848 [default: classic]").choices(&["classic", "consumer"]),
-        one("instance-id", "ID", "A static member of the group, which may come back without a rebalance").named(),
-        one("offset", "POSITION", "From where, and up to where [default: start]; in a group only where it committed nothing").short('o'),
-        one("count", "N", "Stop after so many records").short('c'),
-        one("tail", "N", "Begin with the last N records of all partitions together, by time"),
-        one("order", "HOW", "time merges the partitions by timestamp [default: as they come]").choices(&["time"]),
-        switch("exit", "Stop at the ends that partitions have now").short('e'),
-        one("format", "FORMAT", "Write records in this format").short('f'),
-        switch("json-lines", "Write JSON lines").short('J'),
-        one("value", "AS", "How JSON lines show values [default: text]").choices(&["text", "json"]),
-        one("key-delimiter", "DELIM", "Write key, DELIM, value").short('K'),
-        one("delimiter", "DELIM", "What follows a record [default: \\n]").short('D'),
-        switch("null", "Write NULL for null").short('Z'),
+        plains("from", "TOPIC", "Topics to consume").live(Live::Topics),
+        many("topic", "TOPIC", "Same as the TOPIC argument (repeatable)").short('t').live(Live::Topics),
+        switch("regex", "Treat topic names as regular expressions\nEach must match a whole name.").short('r'),
+        one("partitions", "N,…", "Only these partitions, e.g. 0,1,5-7").short('p'),
+        one("group", "GROUP", "Join this consumer group and commit offsets").short('g').live(Live::Groups),
+        one("protocol", "NAME", "Group protocol [default: classic]\n'consumer' selects the KIP-848 protocol.")
+            .choices(&["classic", "consumer"]),
+        one("instance-id", "ID", "Join as a static member (group.instance.id)\nA static member can restart without a rebalance.").named(),
+        one(
+            "offset",
+            "POSITION",
+            "Start offset, @TIME or range [default: start]\n\
+             With -g, the start applies only to partitions without a committed offset. See Positions below.",
+        )
+        .short('o'),
+        one("count", "N", "Exit after N records").short('c'),
+        one(
+            "tail",
+            "N",
+            "Start with the last N records across partitions\n\
+             Records are chosen by timestamp. The result is approximate if timestamps are out of order, because the backward search \
+             stops at a run of old records.",
+        ),
+        one(
+            "order",
+            "ORDER",
+            "'time' merges partitions by timestamp\n\
+             By default, records are printed as they arrive. The merge waits for every partition that may have an older record: up to \
+             200 ms for an idle partition and 5 s for an unresponsive leader. With an end (-e), it waits for all partitions.",
+        )
+        .choices(&["time"]),
+        switch("exit", "Exit at the current end of the partitions").short('e'),
+        one("format", "FORMAT", "Print records with a format string").short('f'),
+        switch("json-lines", "Print each record as a line of JSON").short('J'),
+        one("value", "TYPE", "With -J, print values as text (default) or json\n'json' embeds JSON values instead of quoting them.")
+            .choices(&["text", "json"]),
+        one("key-delimiter", "DELIM", "Print the key and DELIM before each value").short('K'),
+        one("delimiter", "DELIM", "Record delimiter [default: \\n]").short('D'),
+        switch("null", "Print null keys and values (tombstones) as NULL").short('Z'),
         many(
             "grep",
-            "PLACE:REGEX",
-            "Only records with a key (k:), value (v:) or header (h:NAME:) like this; ! before it negates; several must all hold",
+            "FIELD:REGEX",
+            "Filter by key (k:), value (v:), header (h:NAME:)\nA leading ! negates the filter. If repeated, all filters must match.",
         ),
-        one("isolation", "LEVEL", "Whether records of open and aborted transactions show [default: committed]")
-            .choices(&["committed", "uncommitted"]),
-        switch("control", "Show the markers at the ends of transactions, too"),
-        switch("raw", "Show __consumer_offsets, __transaction_state and markers as they are stored, not decoded"),
+        one(
+            "isolation",
+            "LEVEL",
+            "Isolation level [default: committed]\n\
+             'committed' (read_committed) hides the records of open and aborted transactions. 'uncommitted' (read_uncommitted) shows \
+             them.",
+        )
+        .choices(&["committed", "uncommitted"]),
+        switch("control", "Also print transaction markers (control records)"),
+        switch(
+            "raw",
+            "Do not decode internal topics and markers\nApplies to __consumer_offsets, __transaction_state and transaction markers.",
+        ),
         one(
             "timeout",
             "DURATION",
-            "Stop when nothing came for so long, such as 10s: a failure before an end or a count; in a group from when it \
-             told us our share, and a failure where it does not within default.api.timeout.ms",
+            "Exit after this idle time, e.g. 10s\n\
+             Fails if -e, -c or the end of a range was not reached. With -g, the timer starts once the group has assigned partitions, \
+             and the command fails if no assignment arrives within default.api.timeout.ms plus this time.",
         ),
     ],
     verbs: &[],

@@ -3,19 +3,19 @@
 use super::{Flag, Live, Verb, many, one, plain, plains, switch};
 use crate::cmd::group;
 
-const YES: Flag = switch("yes", "Do not ask").short('y');
-const DRY: Flag = switch("dry-run", "Only show what would be done");
-const GROUP: Flag = plain("group", "GROUP", "The group").live(Live::Groups).required();
-const GROUPS: Flag = plains("group", "GROUP", "Groups").live(Live::Groups);
-const REGEX: Flag = switch("regex", "The names are regular expressions, each matching a whole name").short('r');
+const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
+const DRY: Flag = switch("dry-run", "Show the changes without making them");
+const GROUP: Flag = plain("group", "GROUP", "Consumer group ID").live(Live::Groups).required();
+const GROUPS: Flag = plains("group", "GROUP", "Consumer group IDs").live(Live::Groups);
+const REGEX: Flag = switch("regex", "Treat names as regular expressions\nEach must match a whole name.").short('r');
 
 pub const VERB: Verb = Verb {
     name: "group",
-    about: "Show consumer groups, and move or delete what they committed",
+    about: "Inspect consumer groups and manage their committed offsets",
     more: "",
     examples: &[
-        ("klog group describe billing", "members, and how far each partition is behind"),
-        ("klog group reset billing --to @-1h --dry-run", "what going back an hour would mean"),
+        ("klog group describe billing", "Show the members and the lag of each partition"),
+        ("klog group reset billing --to @-1h --dry-run", "Preview a reset to one hour ago"),
     ],
     flags: &[],
     verbs: &[LIST, DESCRIBE, RESET, EXPORT, DELETE, FORGET, KICK],
@@ -26,8 +26,8 @@ const LIST: Verb = Verb {
     name: "list",
     about: "List groups with state, members and lag",
     more: "",
-    examples: &[("klog group list --names --no-headers", "a name a line")],
-    flags: &[GROUPS, REGEX, switch("names", "Only their names: nothing else is asked for")],
+    examples: &[("klog group list --names --no-headers", "Print one name per line")],
+    flags: &[GROUPS, REGEX, switch("names", "Print only the names (faster)")],
     verbs: &[],
     run: Some(group::list::run),
 };
@@ -35,29 +35,46 @@ const LIST: Verb = Verb {
 const DESCRIBE: Verb = Verb {
     name: "describe",
     about: "Show members, assignments, committed offsets and lag",
-    more: "Lag counts the offsets up to where a reader of committed transactions can read now: also those of markers, of aborted records and \
-           of what compaction took. It is - where that is not known.",
-    examples: &[("klog group describe billing --watch", "the lag, while it changes")],
-    flags: &[GROUPS.required(), REGEX, switch("watch", "Show it again every two seconds")],
+    more: "Lag is the last stable offset minus the committed offset. It includes transaction markers, aborted records and records \
+           removed by compaction. Unknown lag is shown as '-'.",
+    examples: &[("klog group describe billing --watch", "Watch the lag")],
+    flags: &[GROUPS.required(), REGEX, switch("watch", "Refresh every two seconds")],
     verbs: &[],
     run: Some(group::describe::run),
 };
 
 const RESET: Verb = Verb {
     name: "reset",
-    about: "Move what a group committed",
-    more: "The plan is shown first. A group with members is refused: they would not notice. Without -t, a place in the log is for \
-           all partitions of the topics in which it has committed, unless it is a mirror's or a copy's.\n\n\
-           --to earliest, latest, current, N, +N and -N (from where it is now), @TIME, file:FILE (topic,partition,offset a line, \
-           as klog group export or a spreadsheet writes them; of lines that begin with a group's name, those of GROUP) or group:OTHER (what another \
-           group committed). A date or time without an offset is local (TZ). A time more than a day ahead is refused.",
-    examples: &[("klog group reset billing --to earliest -t orders:0,1 -y", "two partitions of one topic from the start")],
+    about: "Reset a group's committed offsets",
+    more: "Shows the plan and asks for confirmation. The group must have no active members, because they would overwrite the new \
+           offsets.\n\n\
+           Targets (--to):\n\
+           earliest     the log start offset\n\
+           latest       the end of the partition\n\
+           current      the committed offset, clamped to the available range\n\
+           N            offset N\n\
+           +N, -N       the committed offset shifted by N\n\
+           @TIME        the first offset with a timestamp at or after TIME\n\
+           file:FILE    the offsets in a CSV file\n\
+           group:OTHER  the committed offsets of another group\n\n\
+           TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as -1h. Without a UTC offset it is local \
+           time (TZ). A time more than a day in the future is rejected.\n\n\
+           FILE has topic,partition,offset lines, as written by 'klog group export' or a spreadsheet. If the lines start with a group \
+           column, only those for GROUP are used.\n\n\
+           Without -t, the targets earliest, latest, N and @TIME apply to every partition of the topics in which the group has \
+           committed offsets. For a group used by 'klog mirror' or 'klog topic copy', they apply only to partitions with a committed \
+           offset.",
+    examples: &[("klog group reset billing --to earliest -t orders:0,1 -y", "Rewind partitions 0 and 1 of 'orders' to the start")],
     flags: &[
         GROUP,
-        one("to", "WHERE", "Where to").required(),
-        many("topic", "TOPIC[:N,…]", "Only this topic, or these partitions of it [default: all that the group committed]")
-            .short('t')
-            .live(Live::Topics),
+        one("to", "TARGET", "New offset, e.g. earliest, latest, N, -N or @TIME").required(),
+        many(
+            "topic",
+            "TOPIC[:N,…]",
+            "Only this topic or these partitions (repeatable)\nDefaults to all topics in which the group has committed offsets.",
+        )
+        .short('t')
+        .live(Live::Topics),
         YES,
         DRY,
     ],
@@ -67,9 +84,12 @@ const RESET: Verb = Verb {
 
 const EXPORT: Verb = Verb {
     name: "export",
-    about: "Write what a group committed as topic,partition,offset",
+    about: "Print committed offsets as CSV (topic,partition,offset)",
     more: "",
-    examples: &[("klog group export billing > billing.csv", "for klog group reset billing --to file:billing.csv")],
+    examples: &[(
+        "klog group export billing > billing.csv",
+        "Save offsets; restore them with 'klog group reset billing --to file:billing.csv'",
+    )],
     flags: &[GROUP],
     verbs: &[],
     run: Some(group::export::run),
@@ -77,9 +97,9 @@ const EXPORT: Verb = Verb {
 
 const DELETE: Verb = Verb {
     name: "delete",
-    about: "Delete groups without members, with all they committed",
+    about: "Delete empty groups and their committed offsets",
     more: "",
-    examples: &[("klog group delete -r 'test-.*' --dry-run", "which groups that would be")],
+    examples: &[("klog group delete -r 'test-.*' --dry-run", "Show which groups would be deleted")],
     flags: &[GROUPS.required(), REGEX, YES, DRY],
     verbs: &[],
     run: Some(group::remove::delete),
@@ -87,20 +107,26 @@ const DELETE: Verb = Verb {
 
 const FORGET: Verb = Verb {
     name: "forget",
-    about: "Delete what a group committed for topics that it does not read now",
+    about: "Delete committed offsets for topics a group no longer consumes",
     more: "",
-    examples: &[("klog group forget billing old-orders -y", "a topic that it reads no more")],
-    flags: &[GROUP, plains("topic", "TOPIC", "Topics").live(Live::Topics).required(), YES, DRY],
+    examples: &[("klog group forget billing old-orders -y", "Delete the group's offsets for 'old-orders'")],
+    flags: &[GROUP, plains("topic", "TOPIC", "Topic names").live(Live::Topics).required(), YES, DRY],
     verbs: &[],
     run: Some(group::remove::forget),
 };
 
 const KICK: Verb = Verb {
     name: "kick",
-    about: "Put members out of a group: others get their partitions",
-    more: "A member that still runs joins again.",
-    examples: &[("klog group kick billing --all -y", "everybody joins anew")],
-    flags: &[GROUP, plains("member", "MEMBER", "Member ids, static ids or client ids"), switch("all", "All members"), YES, DRY],
+    about: "Remove members from a group and trigger a rebalance",
+    more: "A member that is still running will rejoin.",
+    examples: &[("klog group kick billing --all -y", "Force all members to rejoin")],
+    flags: &[
+        GROUP,
+        plains("member", "MEMBER", "Member IDs, group instance IDs or client IDs"),
+        switch("all", "Remove all members"),
+        YES,
+        DRY,
+    ],
     verbs: &[],
     run: Some(group::remove::kick),
 };

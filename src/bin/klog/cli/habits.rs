@@ -13,9 +13,10 @@ const DELIMITERS: [&str; 2] = ["key-delimiter", "delimiter"];
 /// Plain arguments that other tools, and `produce` and `consume`, take behind a flag.
 const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 
-/// The words as clap is to get them.
-pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
+/// Returns the arguments to pass to clap, and the full name of the command that they select, such as `klog topic list`.
+pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsString>, String), Failure> {
     let (mut verb, mut words) = (root, words.into_iter().peekable());
+    let mut command_name = root.get_name().to_owned();
     let mut spelled = Vec::from_iter(words.next());
     // Of a flag for every verb clap keeps only the values behind the last verb that has any, so these are said again behind each.
     let mut properties = Vec::new();
@@ -51,6 +52,7 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
             }
         } else if let Some(inner) = verb.find_subcommand(text) {
             verb = inner;
+            command_name = format!("{command_name} {}", inner.get_name());
             spelled.push(word);
             spelled.extend(properties.iter().cloned());
             continue;
@@ -62,14 +64,14 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<Vec<OsSt
         if let Some(flag) = wanting.filter(|flag| flag.is_allow_hyphen_values_set())
             && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, verb, next))
         {
-            let failure = Failure::usage(format!("{text} wants a value, and {next} is a flag"));
-            return Err(failure.hint(format!("--{}={next} takes it for the value", flag.get_id())));
+            let failure = Failure::usage(format!("{text} requires a value, but is followed by the flag {next}"));
+            return Err(failure.hint(format!("to use it as the value, write --{}={next}", flag.get_id())));
         }
         spelled.push(word);
         spelled.extend(words.next_if(|_| wanting.is_some()));
     }
     spelled.extend(words);
-    Ok(spelled)
+    Ok((spelled, command_name))
 }
 
 /// Whether a word is a flag of this verb. Values may begin with `-`, but where a shell's variable is empty, `-g $GROUP --dry-run` is not to act.
@@ -90,8 +92,8 @@ fn is_equals_sign(letter: char, value: &str) -> Result<bool, Failure> {
         None => Ok(false),
         Some("") => Ok(true),
         Some(rest) => {
-            let both = format!("-{letter} '{value}' or -{letter} '{rest}'");
-            Err(Failure::usage(format!("-{letter}{value} may mean two things")).hint(both))
+            let both = format!("write -{letter} '{value}' or -{letter} '{rest}'");
+            Err(Failure::usage(format!("-{letter}{value} is ambiguous")).hint(both))
         }
     }
 }
@@ -109,7 +111,7 @@ fn is_needless(verb: &Command, flag: &str) -> Result<bool, Failure> {
         1 => Ok(true),
         _ => {
             Err(Failure::usage(format!("unexpected argument '{flag}' found"))
-                .hint(format!("this verb takes the {name}'s name without a flag")))
+                .hint(format!("pass the {name} name as a positional argument")))
         }
     }
 }
@@ -123,9 +125,11 @@ pub(super) fn of_others(error: &clap::Error) -> Option<String> {
         "-G" => "consume -g GROUP",
         "-L" => "topic describe",
         "-Q" => "topic offsets",
-        "--command-config" | "--producer.config" | "--consumer.config" => return Some("-F FILE reads such a file".to_owned()),
-        "--bootstrap-server" => return Some("-b HOST:PORT names brokers".to_owned()),
+        "--command-config" | "--producer.config" | "--consumer.config" => {
+            return Some("use -F FILE to read client properties from a file".to_owned());
+        }
+        "--bootstrap-server" => return Some("use -b HOST:PORT to set the bootstrap brokers".to_owned()),
         _ => return None,
     };
-    Some(format!("klog {verb} does what kcat {flag} does, and needs no such flag"))
+    Some(format!("the equivalent of 'kcat {flag}' is 'klog {verb}'"))
 }

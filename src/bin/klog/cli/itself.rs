@@ -37,7 +37,7 @@ pub fn man(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if talk.json {
         talk.object(&json!({ "folder": folder, "pages": pages.iter().map(|(name, _)| name).collect::<Vec<_>>() }))?;
     } else {
-        talk.note(format!("{} pages in {}", pages.len(), folder.display()));
+        talk.note(format!("wrote {} man pages to {}", pages.len(), folder.display()));
     }
     Ok(())
 }
@@ -47,7 +47,7 @@ pub fn man(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 pub fn links(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let folder = Path::new(text(matches, "folder").unwrap_or_default());
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
-    let program = std::env::current_exe().context("finding klog's own binary")?;
+    let program = std::env::current_exe().context("cannot find the klog executable")?;
     let (mut links, mut made, mut failed) = (Vec::new(), String::new(), Vec::new());
     for verb in VERBS {
         let link = folder.join(format!("klog-{}", verb.name));

@@ -5,42 +5,57 @@ use crate::cmd;
 
 pub const VERB: Verb = Verb {
     name: "mirror",
-    about: "Copy topics, settings, records and the positions of groups to another cluster",
-    more: "Partitions, keys, values, headers and timestamps stay as they are; offsets may differ, and what groups committed is \
-           translated. A group that is further in the target stays there. What a topic was set in the source is set in the target, \
-           too, and with --follow also what is changed or taken back later; settings that the target alone has stay, and so do its \
-           defaults, with a warning where they keep less. Those that it does not know are left out with a warning, as is a retention, \
-           compaction lag or cleanup policy by which a topic that has records in the target at the start might lose them. A run goes \
-           on where the last one to this target ended: its positions are those of a group in the source (targets that share a cluster \
-           id, as those of one container image do, need a --name each). A topic that the target does not have any more, or that was \
-           made again there, is mirrored from its start, and so is a partition that has lost records there, behind those that it still \
-           has. Where that happens during a run, the run ends and the next one does it; --follow ends for lost records only. With \
-           --follow, a topic that is deleted in the source stays in the target, and a source that is away is waited for. Records that \
-           the source deletes before they are mirrored are told. After a run that was killed, some records may come twice. A record \
-           that the target refuses ends the run, and the next one goes on with it. A topic with message.timestamp.type=LogAppendTime \
-           gives records the time at which the target gets them.\n\n\
-           FROM and TO may be names of profiles: then the properties of each are for its side alone, such as the login that only one \
-           of them wants. -X and --profile go for both sides.",
+    about: "Copy topics, configs and group offsets to another cluster",
+    more: "Records:\n\
+           Partitions, keys, values, headers and timestamps are preserved, but offsets may differ. A target topic with \
+           message.timestamp.type=LogAppendTime overwrites timestamps. Records that the source deletes before they are mirrored are \
+           reported.\n\n\
+           Configs:\n\
+           Topic config overrides are copied, and --follow also copies later changes and removals. The target keeps its other overrides \
+           and its defaults, with a warning if they retain less data. Configs that the target does not support are skipped with a \
+           warning. So is a retention, compaction lag or cleanup policy that could delete records that the target topic held when the \
+           run started.\n\n\
+           Resuming:\n\
+           Progress is committed to a consumer group on the source, and each run resumes where the last run to the same target stopped. \
+           Records may be duplicated after a run is killed. If the target rejects a record, the run fails and the next run retries that \
+           record.\n\n\
+           Data loss on the target:\n\
+           A topic that was deleted or recreated on the target is mirrored again from the start. So is a partition that lost records \
+           there; the records are appended after those that remain. If this happens during a run, the run stops and the next one \
+           recovers. With --follow, only lost records stop the run.\n\n\
+           Authentication:\n\
+           Use profile names for FROM and TO to give each cluster its own credentials and client properties. -X and --profile apply to \
+           both clusters.",
     examples: &[
-        ("klog mirror old:9092 new:9092 --groups '.*'", "everything that is there, once"),
-        ("klog mirror old:9092 new:9092 -t orders --follow", "one topic, until it is stopped"),
-        ("klog mirror localhost:9092 prod", "to the brokers of profile prod, with its login"),
+        ("klog mirror old:9092 new:9092 --groups '.*'", "Copy all topics and committed offsets, then exit"),
+        ("klog mirror old:9092 new:9092 -t orders --follow", "Mirror one topic continuously"),
+        ("klog mirror localhost:9092 prod", "Mirror to the profile 'prod', using its credentials"),
     ],
     flags: &[
-        plain("from", "FROM", "Brokers of the source: host:port,…, or a profile").required(),
-        plain("to", "TO", "Brokers of the target, or a profile").required(),
-        many("topic", "TOPIC", "Only this topic [default: all but the brokers' own]").short('t').named(),
-        switch("regex", "Topics are regular expressions, each matching a whole name").short('r'),
-        many("groups", "REGEX", "Also what these groups committed"),
+        plain("from", "FROM", "Source brokers (HOST:PORT,…) or profile name").required(),
+        plain("to", "TO", "Target brokers (HOST:PORT,…) or profile name").required(),
+        many("topic", "TOPIC", "Mirror only this topic (repeatable)\nDefaults to all topics except internal ones.").short('t').named(),
+        switch("regex", "Treat topic names as regular expressions\nEach must match a whole name.").short('r'),
+        many(
+            "groups",
+            "REGEX",
+            "Also copy the committed offsets of matching groups\n\
+             Offsets are translated for the target. A group that is already further ahead there is not moved back. Can be repeated.",
+        ),
         one(
             "name",
             "GROUP",
-            "The group that holds the mirror's positions in the source [default: klog-mirror-ID, with the target's cluster id]",
+            "Source consumer group that stores the progress\n\
+             Defaults to klog-mirror-ID, where ID is the target's cluster ID. Targets that share a cluster ID, such as containers from \
+             one image, each need their own name.",
         )
         .named(),
-        one("replicas", "N", "Replicas of topics that are made [default: the target's]"),
-        switch("follow", "Go on with what comes"),
-        switch("dry-run", "Only show what would be mirrored"),
+        one("replicas", "N", "Replication factor of new topics\nDefaults to the target's default.replication.factor."),
+        switch(
+            "follow",
+            "Keep mirroring new records\nWaits if the source is unavailable. Topics deleted on the source are kept on the target.",
+        ),
+        switch("dry-run", "Show what would be mirrored"),
     ],
     verbs: &[],
     run: Some(cmd::mirror::run),

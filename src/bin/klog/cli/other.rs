@@ -4,30 +4,30 @@ use super::{Live, Verb, itself, plain};
 
 pub const COMPLETIONS: Verb = Verb {
     name: "completions",
-    about: "Write the completion script of a shell",
+    about: "Print a shell completion script",
     more: "",
-    examples: &[("klog completions bash > /etc/bash_completion.d/klog", "for every user of bash")],
-    flags: &[plain("shell", "SHELL", "Which shell").choices(&["bash", "zsh", "fish"]).required()],
+    examples: &[("klog completions bash > /etc/bash_completion.d/klog", "Install bash completion for all users")],
+    flags: &[plain("shell", "SHELL", "Target shell: bash, zsh or fish").choices(&["bash", "zsh", "fish"]).required()],
     verbs: &[],
     run: Some(itself::completions),
 };
 
 pub const MAN: Verb = Verb {
     name: "man",
-    about: "Write the man pages into a folder",
+    about: "Write the man pages to a directory",
     more: "",
-    examples: &[("klog man /usr/local/share/man/man1", "for man klog-produce")],
-    flags: &[plain("folder", "DIR", "The folder").live(Live::Folders).required()],
+    examples: &[("klog man /usr/local/share/man/man1", "Install the pages, so that 'man klog-produce' works")],
+    flags: &[plain("folder", "DIR", "Output directory, created if missing").live(Live::Folders).required()],
     verbs: &[],
     run: Some(itself::man),
 };
 
 pub const LINKS: Verb = Verb {
     name: "links",
-    about: "Make links named klog-VERB that are the verbs",
+    about: "Create a klog-SUBCOMMAND symlink for each subcommand",
     more: "",
-    examples: &[("klog links ~/bin", "klog-produce, klog-consume and the others")],
-    flags: &[plain("folder", "DIR", "The folder").live(Live::Folders).required()],
+    examples: &[("klog links ~/bin", "Create klog-produce, klog-consume and the other links in ~/bin")],
+    flags: &[plain("folder", "DIR", "Output directory, created if missing").live(Live::Folders).required()],
     verbs: &[],
     run: Some(itself::links),
 };

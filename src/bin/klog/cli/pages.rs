@@ -4,7 +4,7 @@ use clap::Command;
 use clap_mangen::roff::{Roff, bold, roman};
 use serde_json::{Value, json};
 
-use super::{Flag, Takes, VERBS, Verb};
+use super::{Flag, ROOT, Takes, VERBS, Verb};
 
 /// The whole table as JSON, for whoever writes something on top of klog.
 pub fn help_json() -> Value {
@@ -34,7 +34,7 @@ fn flags_json(flags: &[Flag]) -> Vec<Value> {
         };
         json!({
             "name": flag.long, "short": flag.short.map(String::from), "value": value, "plain": is_plain, "repeats": repeats,
-            "without_value": default, "choices": flag.choices, "required": flag.required, "help": flag.help,
+            "without_value": default, "choices": flag.choices, "required": flag.required, "help": flag.full_help(),
         })
     };
     flags.iter().map(each).collect()
@@ -45,19 +45,19 @@ pub fn man_pages() -> std::io::Result<Vec<(String, Vec<u8>)>> {
     let mut root = super::command();
     root.build();
     let mut pages = Vec::new();
-    pages_below(&root, None, "klog".to_owned(), &mut pages)?;
+    pages_below(&root, &ROOT, "klog".to_owned(), &mut pages)?;
     Ok(pages)
 }
 
-/// `verb` is the row that `command` was made of; `klog` itself has none.
-fn pages_below(command: &Command, verb: Option<&Verb>, name: String, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
-    let page = command.clone().name(name.clone()).display_name(name.clone()).disable_help_flag(true).after_help(None);
+/// `verb` is the row that `command` was made of.
+fn pages_below(command: &Command, verb: &Verb, name: String, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
+    let page = command.clone().name(name.clone()).display_name(name.clone()).disable_help_flag(true).after_help(None).after_long_help(None);
     let mut text = Vec::new();
     clap_mangen::Man::new(page).title(name.to_uppercase()).date("").render(&mut text)?;
-    text.extend(verb.map(below_flags).unwrap_or_default().bytes());
+    text.extend(below_flags(verb).bytes());
     pages.push((format!("{name}.1"), text));
-    for (inner, verb) in command.get_subcommands().zip(verb.map_or(VERBS, |verb| verb.verbs)) {
-        pages_below(inner, Some(verb), format!("{name}-{}", inner.get_name()), pages)?;
+    for (inner, verb) in command.get_subcommands().zip(verb.verbs) {
+        pages_below(inner, verb, format!("{name}-{}", inner.get_name()), pages)?;
     }
     Ok(())
 }

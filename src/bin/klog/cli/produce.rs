@@ -5,65 +5,102 @@ use crate::cmd;
 
 pub const VERB: Verb = Verb {
     name: "produce",
-    about: "Store records: lines of stdin or of files",
-    more: "Every line is a record, empty ones too, and so is a last line without newline. Lines that come slowly are stored at once, unless linger.ms is set.\n\
-           A line may have the length that the broker's max.message.bytes allows; a terminal takes 4094 bytes. With --acks 0 nobody says what is refused, and what \
-           follows a refused record may be lost with it. With --acks 1 what is sent again may come twice, or behind later records; \
-           -X max.in.flight.requests.per.connection=1 keeps the order.\n\n\
-           Input formats (-f):\n\
-           %t topic  %p partition  %k key  %v value (also %s)  %T timestamp in ms  %d date and time\n\
-           %K %V sizes of key and value, read before them (-1 for null)  %o an offset, ignored\n\
-           %h headers n=v,…  %H number of headers, read before %h{…}: each through a format\n\
-           Modifiers: {hex} {base64} {json} {SIZE} of text; {big8..big64} {little8..little64} of numbers\n\
-           {json} reads what consume writes: a string is its text, {\"base64\":…} its bytes, null is null; other JSON stays as it is.\n\
-           A field without a size ends where the text after it in the format begins. A record that does not fit is told, and the next ones \
-           are read where the format has no sizes and ends in text of its own.\n\n\
-           A record of -J or -f goes to the partition that it names, unless -p or --partitioner is given. A topic that \
-           this run made gets the partitions that records name, up to 1,000, unless --create=P says how many it has or a key has \
-           chosen its partition before.\n\n\
-           What the file of --failed had before may be this run's input: a run that does not reach the end of its input, has a failure \
-           while a pipe still brings more, or gets fewer records through a pipe than that has lines, keeps that as FILE.before, where \
-           that name can be made. A stdout that cannot be written ends -T and --report, not the storing; the exit code is 1 then.\n\n\
-           With --txn all of the input is one transaction. Readers of committed records, as klog consume is one, see it whole at its end, \
-           or never: a record that cannot be stored, broken input or a signal aborts it. One transactional id has one writer; a new one \
-           ends what the last one left open.",
+    about: "Produce records from stdin or files",
+    more: "Each input line becomes one record, including empty lines and a last line without a newline. Records are sent as they arrive \
+           unless linger.ms is set. The topic's max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
+           bytes.\n\n\
+           Input format (-f):\n\
+           %t      topic\n\
+           %p      partition\n\
+           %k      key\n\
+           %v, %s  value\n\
+           %K, %V  key size, value size (-1 for null); must precede the field\n\
+           %T      timestamp in milliseconds\n\
+           %d      timestamp as date and time\n\
+           %o      offset (ignored)\n\
+           %h      headers as name=value,…\n\
+           %h{…}   each header in a nested format\n\
+           %H      number of headers; must precede %h{…}\n\n\
+           Text fields take the modifiers {hex}, {base64}, {json} and {SIZE}. Numbers take {big8} to {big64} and {little8} to \
+           {little64}. {json} reads what 'klog consume' prints: a string becomes its text, {\"base64\":…} is decoded, null is null, and \
+           other JSON is kept as is.\n\n\
+           A field without a size ends at the literal text that follows it in the format. A record that does not match is reported. \
+           Reading continues after it if the format has no sizes and ends in literal text.\n\n\
+           With -J or -f, a record goes to the partition named in the input, unless -p or --partitioner is given. A topic created by \
+           this run grows to fit those partitions, up to 1,000. It does not grow if --create=P set the count, or once a record has been \
+           partitioned by key.\n\n\
+           If stdout cannot be written, -T and --report stop printing, producing continues, and the exit code is 1.",
     examples: &[
-        ("seq 1 1000 | klog produce numbers", "a record a line"),
-        ("klog produce orders -K: -z zstd -l orders.txt", "lines 'key:value' of a file, compressed"),
-        ("klog consume a -e -J | klog produce b -J", "copy a topic, every byte, header and timestamp"),
-        ("klog produce prices -l prices.txt --txn import", "readers see all of the file or nothing"),
+        ("seq 1 1000 | klog produce numbers", "Produce one record per line"),
+        ("klog produce orders -K: -z zstd -l orders.txt", "Produce the key:value lines of a file, compressed with zstd"),
+        ("klog consume a -e -J | klog produce b -J", "Copy a topic with its keys, values, headers and timestamps"),
+        ("klog produce prices -l prices.txt --txn import", "Produce a file atomically, in one transaction"),
     ],
     flags: &[
-        plain("to", "TOPIC", "The topic; with -J and -f each record may name its own").live(Live::Topics),
-        one("topic", "TOPIC", "The topic").short('t').live(Live::Topics),
-        one("key", "KEY", "The key of every record that has none in the input").short('k'),
-        one("key-delimiter", "DELIM", "A line is key, DELIM, value").short('K'),
-        one("delimiter", "DELIM", "What ends a record [default: \\n]").short('D'),
-        many("header", "NAME=VALUE", "A header of every record; NAME alone is null, NAME= is empty").short('H'),
-        switch("null", "An empty value is null; unlike kcat's, an empty key stays one").short('Z'),
-        one("partition", "N", "The partition of every record").short('p'),
-        one("partitioner", "HOW", "Who chooses the partition [default: murmur2, as Java does; kcat has consistent_random]").choices(&[
-            "murmur2",
-            "consistent",
-            "consistent_random",
-            "fnv1a",
-            "random",
-            "sticky",
-        ]),
-        one("compression", "CODEC", "none, gzip, snappy, lz4 or zstd, with :LEVEL for gzip and zstd").short('z'),
-        one("acks", "WHO", "Who has to have a record before it counts [default: all]").choices(&["0", "1", "all"]),
-        several("lines", "FILE", "Lines of these files; - is stdin").short('l').live(Live::Files),
-        several("whole", "FILE", "Each of these files is one record; without FILE all of stdin is one").live(Live::Files),
-        switch("json-lines", "The input is JSON lines as klog consume -J writes them").short('J'),
-        one("format", "FORMAT", "The input has this format").short('f'),
-        one("timestamp", "TIME", "The time of every record: RFC 3339, a local date, epoch s or ms, or a duration back such as -1h"),
-        one("rate", "N", "At most so many records a second"),
-        one("txn", "ID", "All of the input is one transaction with this transactional id"),
-        one("txn-every", "N", "With --txn: every N records are a transaction"),
-        maybe("create", "P[:RF]", "", "Make a topic that is not there, also one that a record names"),
-        one("failed", "FILE", "Write records that were not stored here as JSON lines, with line number and reason").live(Live::Files),
-        one("report", "FORMAT", "Write where each record was stored: %t %p %o %i (its number) %T %d"),
-        switch("tee", "Write the values to stdout as well").short('T'),
+        plain("to", "TOPIC", "Topic to produce to\nWith -J or -f, each record can name its own topic.").live(Live::Topics),
+        one("topic", "TOPIC", "Same as the TOPIC argument").short('t').live(Live::Topics),
+        one("key", "KEY", "Key for records that have none in the input").short('k'),
+        one("key-delimiter", "DELIM", "Split each line into key and value at DELIM").short('K'),
+        one("delimiter", "DELIM", "Record delimiter [default: \\n]").short('D'),
+        many("header", "NAME=VALUE", "Add a header to every record (repeatable)\nNAME alone gives a null value, and NAME= an empty one.")
+            .short('H'),
+        switch("null", "Send empty values as null (tombstones)\nUnlike in kcat, empty keys stay empty.").short('Z'),
+        one("partition", "N", "Send every record to this partition").short('p'),
+        one("partitioner", "NAME", "Partitioner [default: murmur2]\nThe default matches the Java client; kcat uses consistent_random.")
+            .choices(&["murmur2", "consistent", "consistent_random", "fnv1a", "random", "sticky"]),
+        one("compression", "CODEC", "Compression: none, gzip, snappy, lz4 or zstd\nFor gzip and zstd you can add a level, e.g. zstd:9.")
+            .short('z'),
+        one(
+            "acks",
+            "ACKS",
+            "Required acks: 0, 1 or all [default: all]\n\
+             With 0, rejected records are not reported, and the records after them may be lost too. With 1, retries can duplicate or \
+             reorder records; -X max.in.flight.requests.per.connection=1 preserves the order.",
+        )
+        .choices(&["0", "1", "all"]),
+        several("lines", "FILE", "Read lines from these files (- for stdin)").short('l').live(Live::Files),
+        several("whole", "FILE", "Send each file as one record\nWithout FILE, sends all of stdin as one record.").live(Live::Files),
+        switch("json-lines", "Read JSON lines, as printed by 'klog consume -J'").short('J'),
+        one("format", "FORMAT", "Parse the input with a format string").short('f'),
+        one(
+            "timestamp",
+            "TIME",
+            "Timestamp for every record\n\
+             Accepts RFC 3339, a local date, epoch seconds or milliseconds, or a relative time such as -1h.",
+        ),
+        one("rate", "N", "Send at most N records per second"),
+        one(
+            "txn",
+            "ID",
+            "Send all input in one transaction\n\
+             ID is the transactional ID. Consumers that use read_committed, as 'klog consume' does, see all of the records or none. A \
+             failed record, invalid input or a signal aborts the transaction. A new producer with the same ID fences the previous one \
+             and aborts its open transaction.",
+        ),
+        one("txn-every", "N", "With --txn, commit after every N records"),
+        maybe(
+            "create",
+            "P[:RF]",
+            "",
+            "Create missing topics\n\
+             P is the partition count and RF the replication factor. Also applies to topics named in the input.",
+        ),
+        one(
+            "failed",
+            "FILE",
+            "Save failed records to FILE as JSON lines\n\
+             Each has its line number and the reason. An existing FILE is replaced. Because it may be this run's input, it is kept as \
+             FILE.before (if it can be renamed) when the run stops before the end of the input, a record fails while an input pipe is \
+             still open, or a pipe delivers fewer records than FILE had lines.",
+        )
+        .live(Live::Files),
+        one(
+            "report",
+            "FORMAT",
+            "Print a delivery report for each record\n\
+             FORMAT can use %t (topic), %p (partition), %o (offset), %i (record number), and %T or %d (timestamp).",
+        ),
+        switch("tee", "Also copy the values to stdout").short('T'),
     ],
     verbs: &[],
     run: Some(cmd::produce::run),

@@ -5,52 +5,63 @@ use crate::cmd;
 
 pub const VERB: Verb = Verb {
     name: "serve",
-    about: "Run one node",
-    more: "With no flags: 127.0.0.1:9092, data in ./klog-data. One line on stdout says when and where it is ready. \
-           SIGTERM and ^C stop it cleanly. Kafka's node.id, listeners, advertised.listeners and log.dirs count, too; a flag wins.\n\n\
-           listeners may name several, each with its own protocol (listener.security.protocol.map) and advertised address; the flags are for \
-           the first. A client is told where all nodes have the listener that it came to.\n\n\
-           A node of a cluster needs --internal-listen, --peers and the cluster's secret, in KLOG_CLUSTER_SECRET or as secret: in the file. \
-           Where a listener is given as fd:N it is the socket that the process was started with at descriptor N.",
+    about: "Run a broker",
+    more: "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. It prints one line with its address to \
+           stdout when it is ready. SIGTERM or Ctrl-C shuts it down gracefully.\n\n\
+           Kafka's node.id, listeners, advertised.listeners and log.dirs configs also work; flags override them. 'listeners' can define \
+           several listeners, each with its own security protocol (listener.security.protocol.map) and advertised address. --listen and \
+           --advertise apply to the first. Clients receive the broker addresses for the listener that they connected to.\n\n\
+           A node in a cluster needs --internal-listen, --peers and the cluster secret. Set the secret in KLOG_CLUSTER_SECRET or as \
+           'secret:' in the config file.\n\n\
+           A listen address of the form fd:N uses the socket inherited as file descriptor N.",
     examples: &[
-        ("klog serve", "a node for this machine"),
+        ("klog serve", "Run a broker for local clients"),
+        ("klog serve --node-id 4 --internal-listen k4:9093 --peers 1@k1:9093,2@k2:9093,3@k3:9093", "Join a cluster that has three voters"),
+        ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
         (
-            "klog serve --node-id 4 --internal-listen 10.0.0.4:9093 --peers 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093",
-            "a node that joins a cluster of three voters",
+            "klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin",
+            "Require SASL authentication and create the first user",
         ),
-        ("klog serve --http 127.0.0.1:9308", "with metrics for Prometheus"),
-        ("klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin", "a node at which everybody has to log in"),
         (
-            "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 --set ssl.keystore.location=node.pem",
-            "in clear for this machine, under TLS for others",
+            "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 -c tls.properties",
+            "Serve plaintext locally and TLS remotely; tls.properties sets ssl.keystore.location",
         ),
-        ("klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3", "a node for the network"),
+        ("klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3", "Accept clients from other machines"),
     ],
     flags: &[
         one(
             "config",
             "FILE",
-            "Read settings from a YAML file: `listen`, `data` and the like, and Kafka's broker keys; or from a FILE.properties",
+            "Read a YAML or .properties config file\n\
+             The file holds Kafka broker configs and flag names such as 'listen' and 'data'. It is read as YAML unless its name ends in \
+             .properties.",
         )
         .short('c')
         .live(Live::Files),
-        many("set", "KEY=VALUE", "Set a broker key by Kafka's name, over the file"),
-        one("node-id", "N", "This node's id [default: 1]"),
+        many("set", "KEY=VALUE", "Set a Kafka broker config (repeatable)\nOverrides the config file."),
+        one("node-id", "N", "Node ID [default: 1]"),
         one(
             "listen",
             "HOST:PORT",
-            "Where clients connect; port 0 takes a free one [default: port 9092 of 127.0.0.1, or of the host of --internal-listen]",
+            "Client listener [default: 127.0.0.1:9092]\n\
+             Port 0 picks a free port. With --internal-listen, the default is port 9092 on that host.",
         ),
-        one("advertise", "HOST:PORT", "The address told to clients [default: the one each client reached, in a cluster that of --listen]"),
-        one("internal-listen", "HOST:PORT", "Where the other nodes of its cluster connect"),
-        one("peers", "ID@HOST:PORT,…", "The 1, 3 or 5 nodes that elect the controller, and where each listens for other nodes"),
+        one(
+            "advertise",
+            "HOST:PORT",
+            "Address advertised to clients\n\
+             Defaults to the address that each client connected to or, in a cluster, to the --listen address.",
+        ),
+        one("internal-listen", "HOST:PORT", "Listener for traffic between nodes"),
+        one("peers", "ID@HOST:PORT,…", "Controller quorum voters (1, 3 or 5)\nGive the ID and --internal-listen address of each."),
         one(
             "first-user",
             "NAME",
-            "Make this user if there is none at all, and let them do everything (on every node); the password is KLOG_NEW_PASSWORD, or asked for",
+            "Create a super user if no user exists\n\
+             Pass this flag on every node. The password comes from KLOG_NEW_PASSWORD or a prompt.",
         ),
-        one("data", "DIR", "Where the data is kept [default: ./klog-data]").live(Live::Folders),
-        one("http", "HOST:PORT", "Serve /metrics (Prometheus), /healthz and /readyz here [default: nowhere]"),
+        one("data", "DIR", "Data directory [default: ./klog-data]").live(Live::Folders),
+        one("http", "HOST:PORT", "Serve /metrics, /healthz and /readyz\nMetrics are in Prometheus format. Disabled by default."),
     ],
     verbs: &[],
     run: Some(cmd::serve::run),

@@ -5,22 +5,31 @@ use crate::cmd;
 
 pub const VERB: Verb = Verb {
     name: "top",
-    about: "Watch a cluster: what comes in, who is behind, who leads, which nodes run",
-    more: "A live view where stdout is a terminal, else one snapshot. Records count what was appended; bytes are what the \
-           partitions' leaders grew by on disk, which is not known while records are deleted. Lag is what groups have still to read, up to \
-           the first open transaction; (+N?) are the records of partitions in which they have committed nothing.\n\n\
-           Keys: up, down or a digit choose a node of a local cluster; then k kills it, p pauses and r resumes it, i isolates it \
-           from the others, h heals all of the network, x stops it cleanly, s starts it. q and ^C leave.",
+    about: "Monitor throughput, consumer lag, leaders and node status",
+    more: "Shows a live view if stdout is a terminal, and one snapshot otherwise.\n\n\
+           Record rates count appended records. Byte rates measure how fast the leader replicas grow on disk, and are unknown while \
+           records are being deleted. Lag is measured to the last stable offset. (+N?) counts the records in partitions for which a \
+           group has no committed offset.\n\n\
+           Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a digit, then press:\n\
+           k  to kill it\n\
+           p  to pause it\n\
+           r  to resume it\n\
+           x  to stop it gracefully\n\
+           s  to start it\n\
+           i  to isolate it from the other nodes\n\
+           h  to heal all network faults",
     examples: &[
-        ("klog top", "the local cluster that runs, or the brokers of the profile"),
-        ("klog top --json -t orders --interval 5s", "one look at a topic, as a script reads it"),
+        ("klog top", "Monitor the current profile's brokers, or the running local cluster"),
+        ("klog top --json -t orders --interval 5s", "Measure one topic for five seconds and print the result as JSON"),
     ],
     flags: &[
-        many("topic", "TOPIC", "Only this topic [default: all but the brokers' own]").short('t').live(Live::Topics),
-        switch("regex", "Topics are regular expressions, each matching a whole name").short('r'),
-        switch("internal", "Also the topics that brokers keep for themselves").short('i'),
-        one("interval", "DURATION", "How long rates are measured before they are shown again [default: 1s]"),
-        switch("once", "Show one snapshot on a terminal, too"),
+        many("topic", "TOPIC", "Show only this topic (repeatable)\nDefaults to all topics except internal ones.")
+            .short('t')
+            .live(Live::Topics),
+        switch("regex", "Treat topic names as regular expressions\nEach must match a whole name.").short('r'),
+        switch("internal", "Include internal topics").short('i'),
+        one("interval", "DURATION", "Sampling and refresh interval [default: 1s]"),
+        switch("once", "Print one snapshot and exit, even on a terminal"),
     ],
     verbs: &[],
     run: Some(cmd::top::run),

@@ -3,20 +3,25 @@
 use super::{Flag, Live, Verb, many, one, plain, plains, switch};
 use crate::cmd::topic;
 
-const YES: Flag = switch("yes", "Do not ask").short('y');
-const DRY: Flag = switch("dry-run", "Only show what would be done");
-const REGEX: Flag = switch("regex", "The names are regular expressions, each matching a whole name").short('r');
-const TOPICS: Flag = plains("topic", "TOPIC", "Topics").live(Live::Topics);
-const PARTITIONS: Flag = one("partitions", "N,…", "Only these partitions").short('p');
-const ASSIGN: Flag = one("assign", "IDS,…", "Which brokers have each partition: one list a partition, its ids joined by colons (1:2,2:3)");
+const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
+const DRY: Flag = switch("dry-run", "Show the changes without making them");
+const REGEX: Flag = switch("regex", "Treat names as regular expressions\nEach must match a whole name.").short('r');
+const TOPICS: Flag = plains("topic", "TOPIC", "Topic names").live(Live::Topics);
+const PARTITIONS: Flag = one("partitions", "N,…", "Only these partitions, e.g. 0,1,5-7").short('p');
+const ASSIGN: Flag = one(
+    "assign",
+    "IDS,…",
+    "Manual replica assignment, e.g. 1:2,2:3\n\
+     Commas separate partitions, and colons separate the broker IDs of one partition.",
+);
 
 pub const VERB: Verb = Verb {
     name: "topic",
-    about: "Make, show, change and delete topics",
+    about: "Create, inspect, alter and delete topics",
     more: "",
     examples: &[
-        ("klog topic create orders -p 6 -c retention.ms=3600000", "six partitions that keep an hour"),
-        ("klog topic list", "what there is, with records and sizes"),
+        ("klog topic create orders -p 6 -c retention.ms=3600000", "Create a topic with six partitions and one hour of retention"),
+        ("klog topic list", "List topics with record counts and sizes"),
     ],
     flags: &[],
     verbs: &[CREATE, LIST, DESCRIBE, DELETE, CONFIG, GROW, REPLICAS, TRIM, OFFSETS, APPLY, COPY],
@@ -25,16 +30,16 @@ pub const VERB: Verb = Verb {
 
 const CREATE: Verb = Verb {
     name: "create",
-    about: "Make topics",
+    about: "Create topics",
     more: "",
-    examples: &[("klog topic create orders invoices -p 6 -r 3", "two topics with six partitions each")],
+    examples: &[("klog topic create orders invoices -p 6 -r 3", "Create two topics, each with six partitions and replication factor 3")],
     flags: &[
         TOPICS.required(),
-        one("partitions", "N", "How many partitions [default: the broker's num.partitions]").short('p'),
-        one("replicas", "N", "How many replicas [default: the broker's default.replication.factor]").short('r'),
-        many("config", "KEY=VALUE", "A setting of the topic").short('c'),
+        one("partitions", "N", "Number of partitions\nDefaults to the broker's num.partitions.").short('p'),
+        one("replicas", "N", "Replication factor\nDefaults to the broker's default.replication.factor.").short('r'),
+        many("config", "KEY=VALUE", "Set a topic config (repeatable)").short('c'),
         ASSIGN,
-        switch("if-not-exists", "A topic that is there already is a success"),
+        switch("if-not-exists", "Succeed if the topic already exists"),
         DRY,
     ],
     verbs: &[],
@@ -43,30 +48,33 @@ const CREATE: Verb = Verb {
 
 const LIST: Verb = Verb {
     name: "list",
-    about: "List topics with their records and sizes",
-    more: "Records are counted by offsets: markers of transactions, aborted records and what compaction took are among them. \
-           A size is that of all replicas.",
-    examples: &[("klog topic list -r 'order.*'", "those whose names begin so"), ("klog topic list --names --no-headers", "a name a line")],
-    flags: &[
-        TOPICS,
-        REGEX,
-        switch("internal", "Also those that brokers keep for themselves").short('i'),
-        switch("names", "Only their names: nothing else is asked for"),
+    about: "List topics with record counts and sizes",
+    more: "Record counts are computed from offsets, so they include transaction markers, aborted records and records removed by \
+           compaction. Sizes include all replicas.",
+    examples: &[
+        ("klog topic list -r 'order.*'", "List the topics whose names start with 'order'"),
+        ("klog topic list --names --no-headers", "Print one name per line"),
     ],
+    flags: &[TOPICS, REGEX, switch("internal", "Include internal topics").short('i'), switch("names", "Print only the names (faster)")],
     verbs: &[],
     run: Some(topic::list::run),
 };
 
 const DESCRIBE: Verb = Verb {
     name: "describe",
-    about: "Show partitions, replicas, offsets and settings",
-    more: "Settings that have Kafka's default are shown with -v only. --health fails where the cluster has no controller: then its \
-           brokers do not know who is gone.",
-    examples: &[("klog topic describe --health under-replicated", "partitions of any topic with replicas that lag behind")],
+    about: "Show partitions, leaders, replicas, ISR, offsets and configs",
+    more: "Configs that have Kafka's default value are shown only with -v.",
+    examples: &[("klog topic describe --health under-replicated", "Show the under-replicated partitions of all topics")],
     flags: &[
         TOPICS,
         REGEX,
-        one("health", "WHAT", "Only partitions that are not well").choices(&["under-replicated", "offline", "under-min-isr"]),
+        one(
+            "health",
+            "STATE",
+            "Show only unhealthy partitions, e.g. under-replicated\n\
+             Fails if the cluster has no controller, because the brokers then cannot tell which nodes are down.",
+        )
+        .choices(&["under-replicated", "offline", "under-min-isr"]),
     ],
     verbs: &[],
     run: Some(topic::describe::run),
@@ -74,62 +82,62 @@ const DESCRIBE: Verb = Verb {
 
 const DELETE: Verb = Verb {
     name: "delete",
-    about: "Delete topics with all their records",
+    about: "Delete topics and all their records",
     more: "",
-    examples: &[("klog topic delete -r 'test-.*' --dry-run", "which topics that would be")],
-    flags: &[TOPICS.required(), REGEX, switch("if-exists", "A topic that is not there is a success"), YES, DRY],
+    examples: &[("klog topic delete -r 'test-.*' --dry-run", "Show which topics would be deleted")],
+    flags: &[TOPICS.required(), REGEX, switch("if-exists", "Succeed if the topic does not exist"), YES, DRY],
     verbs: &[],
     run: Some(topic::delete::run),
 };
 
 const CONFIG: Verb = Verb {
     name: "config",
-    about: "Show and change the settings of a topic",
+    about: "Show and change topic configs",
     more: "",
-    examples: &[("klog topic config set orders cleanup.policy=compact", "keep the last record of each key")],
+    examples: &[("klog topic config set orders cleanup.policy=compact", "Enable log compaction")],
     flags: &[],
     verbs: &[
         Verb {
             name: "get",
-            about: "Show settings and where their values come from",
+            about: "Show config values and their sources",
             more: "",
-            examples: &[("klog topic config get orders retention.ms", "one setting, and who gave it its value")],
-            flags: &[TOPIC, plains("key", "KEY", "Settings [default: all]")],
+            examples: &[("klog topic config get orders retention.ms", "Show the retention time and where it is set")],
+            flags: &[TOPIC, plains("key", "KEY", "Config keys [default: all]")],
             verbs: &[],
             run: Some(topic::config::get),
         },
         Verb {
             name: "set",
-            about: "Give settings a value",
+            about: "Set topic configs",
             more: "",
-            examples: &[("klog topic config set orders retention.ms=3600000", "keep an hour")],
+            examples: &[("klog topic config set orders retention.ms=3600000", "Retain records for one hour")],
             flags: &[TOPIC, VALUES, DRY],
             verbs: &[],
             run: Some(topic::config::set),
         },
         Verb {
             name: "unset",
-            about: "Give settings their default back",
+            about: "Reset topic configs to their defaults",
             more: "",
-            examples: &[("klog topic config unset orders retention.ms", "as long as the brokers keep topics")],
-            flags: &[TOPIC, plains("key", "KEY", "Settings").required(), DRY],
+            examples: &[("klog topic config unset orders retention.ms", "Use the broker's default retention")],
+            flags: &[TOPIC, plains("key", "KEY", "Config keys").required(), DRY],
             verbs: &[],
             run: Some(topic::config::unset),
         },
         Verb {
             name: "append",
-            about: "Add to settings that are lists",
+            about: "Add values to list configs",
             more: "",
-            examples: &[("klog topic config append orders cleanup.policy=compact", "compact, too")],
+            examples: &[("klog topic config append orders cleanup.policy=compact", "Add compaction to the cleanup policy")],
             flags: &[TOPIC, VALUES, DRY],
             verbs: &[],
             run: Some(topic::config::append),
         },
         Verb {
             name: "subtract",
-            about: "Take away from settings that are lists",
+            about: "Remove values from list configs",
             more: "",
-            examples: &[("klog topic config subtract orders cleanup.policy=delete", "delete no more")],
+            examples: &[("klog topic config subtract orders cleanup.policy=delete", "Stop deleting segments by age or size")],
             flags: &[TOPIC, VALUES, DRY],
             verbs: &[],
             run: Some(topic::config::subtract),
@@ -138,39 +146,40 @@ const CONFIG: Verb = Verb {
     run: None,
 };
 
-const TOPIC: Flag = plain("topic", "TOPIC", "The topic").live(Live::Topics).required();
-const VALUES: Flag = plains("value", "KEY=VALUE", "Settings and values").required();
+const TOPIC: Flag = plain("topic", "TOPIC", "Topic name").live(Live::Topics).required();
+const VALUES: Flag = plains("value", "KEY=VALUE", "Config keys and values").required();
 
 const GROW: Verb = Verb {
     name: "grow",
-    about: "Add partitions",
-    more: "Keys move to other partitions when their number changes; records that are there stay where they are.",
-    examples: &[("klog topic grow orders 12", "to twelve partitions"), ("klog topic grow orders +2", "two more")],
-    flags: &[TOPIC, plain("to", "N", "How many there shall be, or +N for so many more").required(), ASSIGN, DRY],
+    about: "Add partitions to a topic",
+    more: "Changing the partition count changes which partition a key maps to. Existing records are not moved.",
+    examples: &[("klog topic grow orders 12", "Increase the partition count to 12"), ("klog topic grow orders +2", "Add two partitions")],
+    flags: &[TOPIC, plain("to", "N", "New partition count, or +N to add N partitions").required(), ASSIGN, DRY],
     verbs: &[],
     run: Some(topic::grow::run),
 };
 
 const REPLICAS: Verb = Verb {
     name: "replicas",
-    about: "Give partitions more or fewer replicas, or other brokers",
-    more: "Without -r, --on, --assign or --cancel, what is moving now is shown. The replicas that a partition has stay where they \
-           may, new ones come to the brokers that have the fewest. A move is waited for; one that takes longer than --timeout is \
-           told with the broker that it waits for, and goes on.",
+    about: "Change the replication factor or reassign partitions",
+    more: "Without -r, --on, --assign or --cancel, lists the reassignments in progress.\n\n\
+           Existing replicas stay in place if possible, and new ones go to the brokers with the fewest replicas. The command waits for \
+           the reassignments to finish. After --timeout it reports which brokers it is waiting for, and the reassignments continue in \
+           the background.",
     examples: &[
-        ("klog topic replicas orders -r 3", "three replicas of each partition"),
-        ("klog topic replicas orders --on 2,3 --dry-run", "what moving to brokers 2 and 3 would mean"),
+        ("klog topic replicas orders -r 3", "Change the replication factor to 3"),
+        ("klog topic replicas orders --on 2,3 --dry-run", "Show the plan for reassigning the topic to brokers 2 and 3"),
     ],
     flags: &[
         TOPICS,
-        switch("regex", "The names are regular expressions, each matching a whole name; internal topics are among those that fit"),
+        switch("regex", "Treat names as regular expressions\nEach must match a whole name. Internal topics can match too."),
         PARTITIONS,
-        one("replicas", "N", "How many replicas each partition shall have").short('r'),
-        one("on", "IDS", "Only on these brokers: 1,2,3"),
+        one("replicas", "N", "New replication factor").short('r'),
+        one("on", "IDS", "Place replicas only on these brokers, e.g. 1,2,3"),
         ASSIGN,
-        switch("cancel", "Take moves back that are under way"),
-        switch("no-wait", "Do not wait until the moves are done"),
-        one("timeout", "DURATION", "How long they are waited for [default: 5m]"),
+        switch("cancel", "Cancel reassignments in progress"),
+        switch("no-wait", "Do not wait for the reassignments to finish"),
+        one("timeout", "DURATION", "Maximum time to wait [default: 5m]"),
         YES,
         DRY,
     ],
@@ -180,15 +189,16 @@ const REPLICAS: Verb = Verb {
 
 const APPLY: Verb = Verb {
     name: "apply",
-    about: "Make topics what a file says",
-    more: "The file: topics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}. What it does not say is left as it is; only \
-           what differs is done. With --prune, topics and settings that it does not name are taken away, after asking; no topic \
-           is deleted where something else has failed. It asks, too, before a shorter retention or another cleanup.policy takes records, \
-           and before fewer replicas.",
-    examples: &[("klog topic apply -f topics.yaml --dry-run", "the plan, checked by the brokers")],
+    about: "Create or update topics to match a YAML file",
+    more: "File format:\n\
+           topics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}\n\n\
+           Only differences are applied. Anything that the file omits is left unchanged unless --prune is given. The command asks for \
+           confirmation before it prunes, lowers a replication factor, or changes retention or cleanup.policy in a way that deletes \
+           records.",
+    examples: &[("klog topic apply -f topics.yaml --dry-run", "Show the plan and have the brokers validate it")],
     flags: &[
-        one("file", "FILE", "The file, or - for stdin").short('f').live(Live::Files).required(),
-        switch("prune", "Also delete topics and settings that the file does not name"),
+        one("file", "FILE", "YAML file (- for stdin)").short('f').live(Live::Files).required(),
+        switch("prune", "Delete topics and configs that are not in the file\nNo topic is deleted if another change failed."),
         YES,
         DRY,
     ],
@@ -198,28 +208,28 @@ const APPLY: Verb = Verb {
 
 const COPY: Verb = Verb {
     name: "copy",
-    about: "Make a topic like another one, with its records",
-    more: "Keys, values, headers and timestamps stay as they are; so do partitions where both topics have equally many, and \
-           the codec unless -X compression.type names one. A target with message.timestamp.type=LogAppendTime, as the copy of such a \
-           topic is, gives records the time at which it gets them: -c message.timestamp.type=CreateTime keeps theirs.\n\n\
-           With --txn every record comes exactly once, however often the copy is stopped, killed or run again: records and \
-           positions go in the same transactions, the positions as those of a group named ID. Brokers forget these a week after the \
-           last run (offsets.retention.minutes). Each target of a source needs an ID of its own. \
-           A source that has lost records (an unclean election) ends the copy with an error, also \
-           where it has grown past the position again. Not seen: that a second such election has brought back an older log which is longer.",
+    about: "Copy a topic's configs and records to another topic",
+    more: "Keys, values, headers and timestamps are preserved. Records keep their partition if both topics have the same partition \
+           count, and their compression codec unless -X compression.type is set. A target with message.timestamp.type=LogAppendTime, \
+           which it can inherit from the source, overwrites timestamps; use -c message.timestamp.type=CreateTime to keep them.\n\n\
+           With --txn, each record is copied exactly once, even if the copy is stopped, killed or repeated. The source offsets are \
+           committed to a group named ID in the same transactions as the records. By default they expire a week after the last run \
+           (offsets.retention.minutes). Use a different ID for each target.\n\n\
+           The copy fails if the source lost records in an unclean leader election, even if the source has since grown past the \
+           committed offset. It cannot detect a second unclean election that restores an older, longer log.",
     examples: &[
-        ("klog topic copy orders orders-test -p 12", "the same records in twelve partitions"),
-        ("klog topic copy orders archive --txn archiver", "run again, it copies what came since"),
+        ("klog topic copy orders orders-test -p 12", "Copy the records to a new topic with 12 partitions"),
+        ("klog topic copy orders archive --txn archiver", "Copy exactly once; a later run copies only new records"),
     ],
     flags: &[
-        plain("from", "FROM", "The topic that is there").live(Live::Topics).required(),
-        plain("to", "TO", "The new one").required(),
-        one("partitions", "N", "Its partitions [default: as many as the other has]").short('p'),
-        one("replicas", "N", "Its replicas [default: as many as the other has]").short('r'),
-        many("config", "KEY=VALUE", "A setting of its own, besides those of the other").short('c'),
-        switch("no-records", "Only the topic"),
-        switch("append", "The topic is there already, and the records are added"),
-        one("txn", "ID", "In transactions with this transactional id; run again, go on where the last run ended"),
+        plain("from", "FROM", "Source topic").live(Live::Topics).required(),
+        plain("to", "TO", "Target topic").required(),
+        one("partitions", "N", "Number of partitions [default: same as the source]").short('p'),
+        one("replicas", "N", "Replication factor [default: same as the source]").short('r'),
+        many("config", "KEY=VALUE", "Override a config on the target (repeatable)").short('c'),
+        switch("no-records", "Create the target without copying records"),
+        switch("append", "Append to an existing target topic"),
+        one("txn", "ID", "Copy exactly once with this transactional ID\nA later run with the same ID resumes where this one stopped."),
     ],
     verbs: &[],
     run: Some(topic::copy::run),
@@ -227,27 +237,34 @@ const COPY: Verb = Verb {
 
 const TRIM: Verb = Verb {
     name: "trim",
-    about: "Delete the records before a position",
-    more: "+N and -N count offsets, which markers of transactions, aborted and compacted records have too: fewer than N records may be \
-           left after -N. A date or time without an offset is local (TZ). \
-           A time more than a day ahead is refused: it would mean all records, which is written 'end'.",
-    examples: &[("klog topic trim orders -o @-7d", "all that is older than seven days")],
-    flags: &[TOPIC, one("offset", "POSITION", "Keep from here on: N, +N, -N, end or @TIME").short('o').required(), PARTITIONS, YES, DRY],
+    about: "Delete the records before an offset or time",
+    more: "+N is relative to the start of the partition and -N to the end. Both count offsets, including those of transaction markers, \
+           aborted records and records removed by compaction, so -N may leave fewer than N records.\n\n\
+           A time without a UTC offset is local time (TZ). A time more than a day in the future is rejected; use 'end' to delete all \
+           records.",
+    examples: &[("klog topic trim orders -o @-7d", "Delete records older than seven days")],
+    flags: &[TOPIC, one("offset", "POSITION", "First offset to keep: N, +N, -N, end or @TIME").short('o').required(), PARTITIONS, YES, DRY],
     verbs: &[],
     run: Some(topic::trim::run),
 };
 
 const OFFSETS: Verb = Verb {
     name: "offsets",
-    about: "Show where partitions start and end, and what is where",
+    about: "Show start and end offsets, or look up offsets by time",
     more: "",
-    examples: &[("klog topic offsets orders -o @-1h", "also the first record of the last hour")],
+    examples: &[("klog topic offsets orders -o @-1h", "Also show the first offset of the last hour")],
     flags: &[
         TOPICS.required(),
         PARTITIONS,
-        many("offset", "POSITION", "Also this position: N, +N, -N, start, end or @TIME").short('o'),
-        one("epoch", "N", "Also where this leader epoch ends"),
-        one("isolation", "LEVEL", "Where the end is [default: uncommitted, the high watermark]").choices(&["committed", "uncommitted"]),
+        many("offset", "POSITION", "Also look up N, +N, -N, start, end or @TIME\nCan be repeated.").short('o'),
+        one("epoch", "N", "Also show the end offset of this leader epoch"),
+        one(
+            "isolation",
+            "LEVEL",
+            "Isolation level [default: uncommitted]\n\
+             The end offset is the high watermark for 'uncommitted', and the last stable offset for 'committed'.",
+        )
+        .choices(&["committed", "uncommitted"]),
     ],
     verbs: &[],
     run: Some(topic::offsets::run),
