@@ -1,4 +1,6 @@
-//! The committed man pages and completions are what the table of flags says. `UPDATE_EXPECT=1` rewrites them.
+//! The committed man pages, completions and config reference match the tables in the code. `UPDATE_EXPECT=1` rewrites them.
+
+mod configuration;
 
 use std::collections::BTreeMap;
 use std::fs;

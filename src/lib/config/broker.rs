@@ -248,7 +248,7 @@ impl BrokerConfig {
     pub fn check_together(layers: &Layers<'_>) -> Result<(), ConfigError> {
         let config = BrokerConfig::read(layers);
         if config.connections_per_address_max == 0 && config.connections_per_address.values().all(|count| *count == 0) {
-            let allowed = "Value must be at least 1 where max.connections.per.ip.overrides lets no address in".to_owned();
+            let allowed = "Value must be at least 1 unless max.connections.per.ip.overrides allows at least one address".to_owned();
             return Err(ConfigError::NotAllowed { name: "max.connections.per.ip", value: "0".to_owned(), allowed });
         }
         let default_of = |name| key(Scope::Topic, name).and_then(|key| key.synonyms.first()).map_or(name, |default| default.name);

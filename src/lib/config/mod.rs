@@ -66,7 +66,7 @@ pub enum ConfigError {
         high: i64,
     },
     /// Not written as `key=value`.
-    #[error("'{}' is no setting: write key=value", shown_key(text))]
+    #[error("invalid config '{}': expected KEY=VALUE", shown_key(text))]
     NoSetting {
         /// What was written.
         text: String,
@@ -176,6 +176,14 @@ mod tests {
         }
         let names: std::collections::BTreeSet<_> = KEYS.iter().map(|key| (key.scope, key.name)).collect();
         assert_eq!(names.len(), KEYS.len(), "a key stands twice in the table");
+    }
+
+    /// The CLI warns that a dynamic config has no effect if its description has a sentence that starts with "klog".
+    #[test]
+    fn only_ignored_dynamic_keys_have_a_remark() {
+        for key in KEYS.iter().filter(|key| key.dynamic) {
+            assert_eq!(key.doc.contains(". klog "), key.doc.contains(". Ignored."), "{}", key.name);
+        }
     }
 
     /// What a topic says to a setting, empty where it takes it.

@@ -37,7 +37,7 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
 
 fn no_text(before: &str) -> io::Error {
     let line = before.matches('\n').count() + 1;
-    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not text in UTF-8: save the file as that"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not valid UTF-8 text; save the file as UTF-8"))
 }
 
 #[cfg(test)]

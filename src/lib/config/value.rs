@@ -129,7 +129,7 @@ impl Rule {
         match (self, value) {
             (Rule::Any, _) => Ok(()),
             (Rule::AtLeast(min), Value::Number(n)) => allowed(min <= n, format!("Value must be at least {min}")),
-            (Rule::NotZero, Value::Number(n)) => allowed(*n != 0, "Value must be at least 1, or -1 for ever".to_owned()),
+            (Rule::NotZero, Value::Number(n)) => allowed(*n != 0, "Value must be at least 1, or -1 for no limit".to_owned()),
             (Rule::Between(min, max), Value::Number(n)) => {
                 allowed(min <= n, format!("Value must be at least {min}"))?;
                 allowed(n <= max, format!("Value must be no more than {max}"))
@@ -153,11 +153,10 @@ impl Rule {
                 let all = items.iter().all(|item| is_replica(item)) || matches!(&items[..], [only] if only == "*");
                 allowed(all, "Value must be '*' or a list of partition:broker pairs".to_owned())
             }
-            (Rule::AddressCounts, Value::Text(text)) => allowed(
-                address_counts(text).is_some(),
-                "Value must be a list of address:count pairs, the addresses being numeric".to_owned(),
-            ),
-            (Rule::OnlyFalse, Value::Boolean(on)) => allowed(!on, "Value must be false: klog has no tiered storage".to_owned()),
+            (Rule::AddressCounts, Value::Text(text)) => {
+                allowed(address_counts(text).is_some(), "Value must be a list of address:count pairs with numeric IP addresses".to_owned())
+            }
+            (Rule::OnlyFalse, Value::Boolean(on)) => allowed(!on, "Value must be false: klog does not support tiered storage".to_owned()),
             (rule, value) => unreachable!("the table gives {rule:?} to a key whose values are like {value:?}"),
         }
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
 
 /// Why a text is refused that looks like a fraction or a huge number: of a password `2024.10` the reader would give `2024.1`.
-const NEEDS_QUOTES: &str = "YAML takes this text for a number, and would change it: put it in quotes";
+const NEEDS_QUOTES: &str = "YAML would parse this string as a number and alter it; put it in quotes";
 
 /// One value, whose text is read by a function. What that refuses has the value's line, as any mistake inside of a visitor.
 pub struct Scalar<'a, F> {
@@ -78,7 +78,7 @@ impl<'de, T, F: FnOnce(&str) -> Result<T, String>> Visitor<'de> for Scalar<'_, F
 pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     let mut told = error.to_string();
     if let Some(((before, _), (_, expected))) = told.split_once("invalid type: string \"").zip(told.rsplit_once("\", expected ")) {
-        told = format!("{before}found a text, expected {expected}");
+        told = format!("{before}found a string, expected {expected}");
     }
     let is_value = |rest: &str| rest.trim_start().starts_with('=') || (rest.starts_with(':') && !rest.starts_with(": "));
     // Behind a space alone stand the error's own words, unless they stand in the file too.
