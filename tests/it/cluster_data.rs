@@ -168,7 +168,7 @@ fn a_cluster_that_runs_out_of_sight_is_not_said_to_be_down() {
         Some(Did::of(&command.envs(klog.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()))
     };
     if apart(&["--version"]).is_none_or(|did| did.code != 0) {
-        return println!("left out: no namespaces of processes here");
+        return crate::support::skip("PID namespaces");
     }
     place.cluster("up -d -n 1 --port auto").good();
     for words in [&["cluster", "down"][..], &["cluster", "stop", "1"]] {

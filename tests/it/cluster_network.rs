@@ -91,7 +91,7 @@ impl Machines {
         command.args(["--map-root-user", "--net"]);
         let switch = Network::open(command).filter(|switch| switch.ip("link add switch type bridge"));
         let Some(switch) = switch else {
-            println!("left out: no network namespaces here");
+            crate::support::skip("network namespaces and iproute2");
             return None;
         };
         assert!(switch.ip(&format!("address add {}/24 dev switch", address(OUTSIDE))) && switch.ip("link set switch up"));
@@ -286,7 +286,7 @@ fn a_write_waits_for_the_follower_on_a_slow_line() {
     let settings = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
     let Some(machines) = Machines::start(&settings) else { return };
     if !machines.slow_down(machines.others[1]) {
-        return println!("left out: no slow lines here");
+        return crate::support::skip("traffic shaping with tc");
     }
     let large = "x".repeat(50_000);
     let began = Instant::now();

@@ -49,7 +49,7 @@ fn brokers_for_a_rust_test() {
 fn check_fixture(interpreter: &str, file: &str, says: &str) {
     let there = Command::new(interpreter).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     if !there.is_ok_and(|status| status.success()) {
-        println!("left out: no {interpreter} here");
+        crate::support::skip(interpreter);
         return;
     }
     let temporary = tempfile::tempdir().unwrap();

@@ -35,7 +35,7 @@ fn a_data_folder_that_anybody_could_have_put_there_is_refused() {
     let planted = shared.path().join("logs");
     fs::create_dir(&planted).unwrap();
     if chown(&planted, Some(NOBODY), None).is_err() {
-        return println!("left out: only root gives a folder away");
+        return crate::support::skip("root");
     }
     drop(DataFolder::open(&planted).expect("whoever may write beside it has given it to that user"));
     fs::set_permissions(shared.path(), Permissions::from_mode(0o1777)).unwrap();
@@ -69,7 +69,7 @@ fn no_process_of_another_user_passes_for_a_node() {
     let mut command = Command::new("sh");
     command.arg0("klog").arg("serve").current_dir(folder.path()).stdin(Stdio::piped()).uid(NOBODY);
     let Ok(mut other) = command.env("KLOG_CLUSTER_NODE_OF", &home).env("KLOG_CLUSTER_SECRET", &secret).spawn() else {
-        return println!("left out: only root is another user");
+        return crate::support::skip("root");
     };
     let up = place.cluster("up -n 1 -d --port auto");
     drop(other.stdin.take());
@@ -83,7 +83,7 @@ fn no_cluster_lives_in_a_folder_that_anybody_could_have_put_there() {
     let place = Place::new();
     fs::create_dir_all(place.clusters().join("dev")).unwrap();
     if chown(place.path("klog"), Some(NOBODY), None).is_err() {
-        return println!("left out: only root gives a folder away");
+        return crate::support::skip("root");
     }
     fs::set_permissions(place.path(""), Permissions::from_mode(0o1777)).unwrap();
     place.cluster("up -n 1 -d --port auto").bad(1, &["belongs to another user"]);
@@ -102,7 +102,7 @@ fn root_leaves_no_file_of_its_own_in_the_folder_of_a_user() {
     for folder in [&partition, &config] {
         fs::create_dir_all(folder).unwrap();
         if chown(folder, Some(NOBODY), None).is_err() {
-            return println!("left out: only root gives a folder away");
+            return crate::support::skip("root");
         }
     }
     fs::write(partition.join("00000000000000000000.log"), "torn").unwrap();

@@ -249,6 +249,13 @@ pub fn until<T>(what: &str, deadline: Duration, mut condition: impl FnMut() -> O
     }
 }
 
+/// Reports that the calling test cannot run without `requirement`. With `CI=true`, that fails the test.
+#[track_caller]
+pub fn skip(requirement: &str) {
+    assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "this test needs {requirement}, and CI=true forbids skipping it");
+    println!("skipped: needs {requirement}");
+}
+
 /// What runs the command of its arguments where that may mount things for itself; `None` where the machine allows no such thing.
 pub fn with_own_mounts() -> Option<Command> {
     let unshare = || {
@@ -258,7 +265,7 @@ pub fn with_own_mounts() -> Option<Command> {
     };
     let possible = unshare().args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
     if !possible.is_ok_and(|status| status.success()) {
-        println!("left out: no mount namespaces here");
+        skip("mount namespaces");
         return None;
     }
     Some(unshare())

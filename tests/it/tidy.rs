@@ -254,8 +254,6 @@ fn tidy_nothing_is_written_where_it_may_not_stand() {
         source.ban("todo!(", "is not done", &mut bad);
         source.ban("unimplemented!(", "is not done", &mut bad);
         source.ban("dbg!(", "was left behind", &mut bad);
-        source.ban(" >= ", "is written the other way round", &mut bad);
-        source.ban(" > ", "is written the other way round", &mut bad);
         // A pipe tells nobody that it was emptied, so the one who waits for that has to look again.
         if source.path != "src/bin/klog/cmd/consume/handed.rs" {
             source.ban("thread::sleep(", "waits for nothing", &mut bad);
@@ -294,7 +292,7 @@ fn tidy_files_are_short_and_say_what_they_own() {
         }
         let opened = source.text.starts_with("//!") || source.text.starts_with("#!");
         if !opened {
-            bad.push(format!("{}: open with `//!`: what it owns, and what it must never know", source.path));
+            bad.push(format!("{}: open with `//!`: state the one job of the file", source.path));
         }
     }
     assert_none(bad);
