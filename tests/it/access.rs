@@ -45,13 +45,13 @@ fn users_are_made_and_removed() {
     node.kill();
     let node = Node::open(&folder.path().join("data"), &[]);
     check(&node, &["user", "list"], all);
-    refused(&node, &["user", "create", "alice", "--password-stdin"], b"s3cret\n", 1, "there is a user 'alice'");
-    refused(&node, &["user", "password", "carol", "--password-stdin"], b"s3cret\n", 1, "there is no user 'carol'");
+    refused(&node, &["user", "create", "alice", "--password-stdin"], b"s3cret\n", 1, "user 'alice' already exists");
+    refused(&node, &["user", "password", "carol", "--password-stdin"], b"s3cret\n", 1, "user 'carol' does not exist");
     refused(&node, &["user", "create", "carol", "--password-stdin"], b"\n", 1, "is empty");
     refused(&node, &["user", "create", "carol"], b"s3cret\n", 1, "KLOG_NEW_PASSWORD");
     refused(&node, &["user", "create", "carol", "--iterations", "7", "--password-stdin"], b"s3cret\n", 2, "4096 to 16384");
-    refused(&node, &["user", "delete", "carol", "-y"], b"", 1, "there is no user 'carol'");
-    refused(&node, &["user", "delete", "alice"], b"", 1, "no terminal");
+    refused(&node, &["user", "delete", "carol", "-y"], b"", 1, "user 'carol' does not exist");
+    refused(&node, &["user", "delete", "alice"], b"", 1, "without a terminal");
     refused(&node, &["user", "list", "carol"], b"", 1, "does not exist: carol");
     ok(&node, &["user", "delete", "alice", "--mechanism", "SCRAM-SHA-256", "-y"], b"");
     ok(&node, &["user", "password", "alice", "--iterations", "5000", "--password-stdin"], b"s3cret2\n");
@@ -74,8 +74,8 @@ fn quotas_are_set_and_removed() {
     let address = "-\t-\t10.0.0.1\tconnection_creation_rate\t3\n";
     check(&node, &["quota", "list", "--no-headers"], &format!("{others}{address}{alice}"));
     refused(&node, &["quota", "set", "producer_byte_rate=1"], b"", 2, "--user");
-    refused(&node, &["quota", "set", "--user", "a", "--user-defaults", "producer_byte_rate=1"], b"", 2, "one of them");
-    refused(&node, &["quota", "set", "--user", "a", "producer_byte_rate=fast"], b"", 2, "'fast' is no number");
+    refused(&node, &["quota", "set", "--user", "a", "--user-defaults", "producer_byte_rate=1"], b"", 2, "mutually exclusive");
+    refused(&node, &["quota", "set", "--user", "a", "producer_byte_rate=fast"], b"", 2, "'fast' is not a number");
     refused(&node, &["quota", "set", "--user", "a", "producer_byte_rate=0"], b"", 1, "greater than 0");
     refused(&node, &["quota", "set", "--user", "a", "speed=1"], b"", 1, "Invalid configuration key speed");
     refused(&node, &["quota", "remove", "--user", "a"], b"", 1, "user 'a' has no quota");
@@ -265,7 +265,7 @@ fn clients_log_in() {
         assert!(output.status.success(), "{mechanism}: {}", String::from_utf8_lossy(&output.stderr));
         let output = as_admin(mechanism, "wr0ng", &["topic", "list"]);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(stderr.contains("cannot log in") && stderr.contains("invalid credentials"), "{stderr}");
+        assert!(stderr.contains("cannot authenticate") && stderr.contains("invalid credentials"), "{stderr}");
         assert!(!stderr.contains("wr0ng"), "{stderr}");
     }
     let output = as_admin("SCRAM-SHA-512", "s3cret", &["consume", "t", "-e"]);
@@ -277,7 +277,7 @@ fn clients_log_in() {
         assert!(!as_admin("PLAIN", "s3cret", &["topic", "list"]).status.success());
         assert!(as_admin("PLAIN", "one", &["topic", "list"]).status.success());
     }
-    refused(&node, &["topic", "list"], b"", 1, "does it want a login");
+    refused(&node, &["topic", "list"], b"", 1, "may require SASL");
     // A stranger may ask for versions and log in, nothing else.
     let mut raw = Raw::connect(node.address()).unwrap();
     raw.call(4, &ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() });

@@ -96,16 +96,16 @@ fn rights_are_given_and_taken() {
     let shown = guarded.ok("admin", &["acl", "list", "--user", "alice", "--json"], "");
     assert!(shown.contains(r#""host":"10.0.0.7","name":"logs-a","operation":"all","pattern":"literal","permission":"deny""#), "{shown}");
     guarded.ok("bob", &["produce", "logs-a"], "two\n");
-    guarded.refused("admin", &["acl", "remove", "--topic", "logs-*"], 1, "Remove 2 rules?");
+    guarded.refused("admin", &["acl", "remove", "--topic", "logs-*"], 1, "Remove 2 ACLs?");
     assert_eq!(guarded.ok("admin", &["acl", "remove", "write", "--topic", "logs-*", "-y", "--no-headers"], ""), write);
     // Who may write nowhere gets no producer's id; who may write elsewhere is told about the topic.
     guarded.refused("bob", &["produce", "logs-a"], 1, "CLUSTER_AUTHORIZATION_FAILED");
     guarded.ok("admin", &["acl", "add", "write", "--user", "bob", "--topic", "other"], "");
     guarded.refused("bob", &["produce", "logs-a"], 1, "TOPIC_AUTHORIZATION_FAILED");
     guarded.ok("admin", &["acl", "remove", "write", "--user", "bob", "--topic", "other", "-y"], "");
-    guarded.refused("admin", &["acl", "remove", "write", "--user", "bob", "-y"], 1, "there is no such rule");
+    guarded.refused("admin", &["acl", "remove", "write", "--user", "bob", "-y"], 1, "no matching ACL");
     guarded.refused("admin", &["acl", "remove"], 2, "--all");
-    guarded.refused("admin", &["acl", "add", "write", "--user", "bob", "--group", "g"], 2, "nobody can write a group");
+    guarded.refused("admin", &["acl", "add", "write", "--user", "bob", "--group", "g"], 2, "operation 'write' does not apply to a group");
     guarded.refused("admin", &["acl", "add", "write", "--topic", "t"], 2, "--user NAME");
     guarded.refused("admin", &["acl", "add", "write", "--user", "bob"], 2, "--topic");
     // Who may delete in the whole cluster needs no rule for each topic.
@@ -141,8 +141,8 @@ fn hints_lead_through(lines: &[&str]) {
             if output.status.success() {
                 break;
             }
-            let (_, hint) = stderr.split_once("allow it: klog ").unwrap_or_else(|| panic!("{line}: {stderr}"));
-            let mut hint = hint.split([';', '\n']).next().unwrap().replace(&format!(" -b {}", guarded.node.address()), "");
+            let (_, hint) = stderr.split_once("administrator to run 'klog ").unwrap_or_else(|| panic!("{line}: {stderr}"));
+            let mut hint = hint.split('\'').next().unwrap().replace(&format!(" -b {}", guarded.node.address()), "");
             for (word, name) in [("NAME", "bob"), ("TOPIC", "t"), ("GROUP", "g"), ("ID", "x")] {
                 hint = hint.replace(word, name);
             }
@@ -228,9 +228,9 @@ fn a_transaction_whose_id_is_hidden_is_not_torn() {
     guarded.refused("bob", &words("txn hanging t --longer-than 0s"), 0, "may be healthy");
     guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "--txn-id '*'");
     guarded.ok("admin", &words("acl add describe --user bob --txn-id *"), "");
-    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "does not hang");
+    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "is not hanging");
     guarded.ok("admin", &words("acl add describe --user bob --txn-id x* --deny"), "");
-    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "is not known");
+    guarded.refused("bob", &words("txn abort -t t -p 0 -o 11 -y"), 1, "cannot determine whether");
 }
 
 /// The codes are those of Apache Kafka 4.3.1.
@@ -345,5 +345,5 @@ fn rules_of_other_clients_are_shown_as_what_they_are_and_removed_as_they_are_sho
     let removed = klog(&node, &remove, b"");
     let stderr = String::from_utf8_lossy(&removed.stderr);
     assert_eq!((removed.status.code(), &removed.stdout[..]), (Some(1), &shown[..]), "{stderr}");
-    assert!(stderr.contains("no such rule for User:bob") && stderr.contains("no such rule for topic 'secret*'"), "{stderr}");
+    assert!(stderr.contains("no matching ACL for User:bob") && stderr.contains("no matching ACL for topic 'secret*'"), "{stderr}");
 }

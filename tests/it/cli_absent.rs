@@ -55,7 +55,7 @@ fn a_transaction_whose_commit_waits_for_a_replica_is_not_said_to_be_aborted() {
     drop(writer.stdin.take());
     let waits = |verb: &str| {
         let said = place.words(&format!("{verb} -b {brokers} -X default.api.timeout.ms=3000")).stderr;
-        said.contains("enough replicas in sync").then_some(())
+        said.contains("enough in-sync replicas").then_some(())
     };
     until("the commit waits", LONG, || waits("txn describe x"));
     until("so does the abort", LONG, || waits("txn abort x -y"));
@@ -82,7 +82,7 @@ fn what_a_node_took_with_it_is_missed() {
         place.klog(&["group", "reset", group, "-t", "t", "--to", "earliest", "-y"]).good();
     }
     stop(&place, &3.into());
-    place.words("group list --names").bad(1, &["the groups that broker 3 coordinates are not known"]);
+    place.words("group list --names").bad(1, &["cannot list the groups coordinated by broker 3"]);
     assert!(place.words("topic describe t --health under-min-isr --no-headers").stdout.starts_with("t\t1\t"));
     gives_up(&place, "bench consume -t t", &["t-1", "no leader"]);
     place.words("cluster elect t --dry-run").bad(1, &["t-1", "PREFERRED_LEADER_NOT_AVAILABLE"]);
@@ -130,7 +130,7 @@ fn nodes_that_all_stand_still_are_no_cluster_that_is_well() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
     place.cluster("pause 1").good();
-    assert!(place.cluster("status").stderr.contains("no node answers"));
+    assert!(place.cluster("status").stderr.contains("no node is responding"));
 }
 
 #[test]
@@ -163,14 +163,14 @@ fn what_is_to_be_changed_is_not_asked_of_a_node_that_is_cut_off() {
     assert_eq!(at("topic config set new retention.ms=777777 --no-headers").good().stdout, "retention.ms\t777777\ttopic\n");
     let file = place.path("topics.yaml");
     std::fs::write(&file, "topics:\n  old: {partitions: 3}\n  new: {}\n").unwrap();
-    assert!(at(&format!("topic apply -f {}", file.display())).good().stderr.contains("everything is as"));
+    assert!(at(&format!("topic apply -f {}", file.display())).good().stderr.contains("topics already match"));
     assert_eq!(at("topic delete new --if-exists -y --no-headers").good().stdout, "new\tdeleted\n");
     let password = |verb: &str| {
         let address = place.status()["nodes"][1]["address"].as_str().unwrap().to_owned();
         Did::of(&place.command(&["user", verb, "u", "-b", &address]).env("KLOG_NEW_PASSWORD", "s3cret").output().unwrap())
     };
     password("create").good();
-    password("create").bad(1, &["there is a user 'u'"]);
+    password("create").bad(1, &["user 'u' already exists"]);
     at("quota remove --user u").good();
     at("acl remove --user u -y").good();
 }
@@ -181,7 +181,7 @@ fn one_node_that_is_cut_off_is_not_too_many_for_a_restart() {
     place.cluster("up -d -n 3 --port auto").good();
     place.cluster("isolate 1").good();
     let restarted = place.cluster("restart").good();
-    assert!(restarted.stderr.contains("some nodes are cut off"), "{restarted:?}");
+    assert!(restarted.stderr.contains("some nodes cannot reach each other"), "{restarted:?}");
 }
 
 #[test]

@@ -107,10 +107,10 @@ fn the_last_records_are_those_of_all_partitions_by_time() {
     assert_eq!((code, rest.as_str(), stderr.as_str()), (Some(0), "", ""));
 
     for (arguments, told) in [
-        (&["--tail", "2", "-o", "end"][..], "--tail and -o"),
-        (&["--tail", "2", "-g", "g"], "--tail and -g"),
+        (&["--tail", "2", "-o", "end"][..], "--tail with -o"),
+        (&["--tail", "2", "-g", "g"], "--tail with -g"),
         (&["--tail", "x"], "--tail x"),
-        (&["--tail", "9999999"], "at most"),
+        (&["--tail", "9999999"], "is limited to"),
         (&["--order", "offset"], "--order"),
     ] {
         let output = klog(&node, &[&["consume", "t"], arguments].concat(), b"");
@@ -269,7 +269,7 @@ fn a_reader_that_follows_says_that_nobody_is_there() {
     node.kill();
     let mut line = String::new();
     BufReader::new(following.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-    assert!(line.contains("no broker can be reached") && line.contains("when one is back"), "{line}");
+    assert!(line.contains("no broker can be reached") && line.contains("waiting for a broker"), "{line}");
     following.signal(Signal::SIGINT);
     assert_eq!(following.ended().0, Some(0));
 }
@@ -322,7 +322,7 @@ fn a_signal_before_the_end_is_a_failure() {
         following.expect(&lines(1..=3));
         following.signal(Signal::SIGTERM);
         let (code, _, stderr) = following.ended();
-        assert!(code == Some(1) && stderr.contains("a signal came before the end, after 3 records"), "{words:?}: {code:?} {stderr}");
+        assert!(code == Some(1) && stderr.contains("interrupted before the end, after 3 records"), "{words:?}: {code:?} {stderr}");
     }
     check(&node, &["group", "export", "g"], "t,0,3\n");
 }
@@ -335,9 +335,9 @@ fn a_silence_before_the_end_is_a_failure() {
         ok(&node, &["produce", "t", "-z", "none"], &[b'x'; 300_000]);
     }
     let cases = [
-        ("end", &["-e"][..], 1, "0\n", "the end did not come in time (--timeout), after 1 record"),
-        ("range", &["-o", "0:2"], 1, "0\n", "the end did not come in time (--timeout), after 1 record"),
-        ("tail", &["--tail", "2"], 1, "", "the last records did not come in time (--timeout)"),
+        ("end", &["-e"][..], 1, "0\n", "timed out before the end (--timeout), after 1 record"),
+        ("range", &["-o", "0:2"], 1, "0\n", "timed out before the end (--timeout), after 1 record"),
+        ("tail", &["--tail", "2"], 1, "", "timed out fetching the last records (--timeout)"),
         ("follow", &[], 0, "0\n", ""),
     ];
     let started = cases.map(|(client, words, ..)| {
@@ -377,7 +377,7 @@ fn a_reader_that_goes_away_hides_no_failed_commit() {
     node.kill();
     following.leave();
     let (code, _, stderr) = following.ended();
-    assert!(code == Some(1) && stderr.contains("is not known to be committed, and may come again"), "{code:?} {stderr}");
+    assert!(code == Some(1) && stderr.contains("was not confirmed, so records may be redelivered"), "{code:?} {stderr}");
 }
 
 /// Apache Kafka holds the first members of a group back for three seconds.
@@ -574,6 +574,6 @@ fn a_quota_that_outlasts_the_timeout_is_not_taken_for_the_end() {
         let output = klog(&node, &["consume", topic, "--timeout", "6s", "-X", &format!("client.id={topic}")], b"");
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && said.contains(&format!("{topic}-0 has more records")), "{output:?}");
-        assert!(said.contains("a broker holds us to a quota"), "{output:?}");
+        assert!(said.contains("throttled by a broker quota"), "{output:?}");
     }
 }

@@ -95,7 +95,7 @@ fn a_member_outlives_brokers_that_are_away() {
         let impatient = ["-X", "default.api.timeout.ms=3000"];
         let mut member = Following::start(&node, &[&["t", "-g", "g", "-v", "--protocol", protocol][..], &impatient].concat());
         prints(&mut member, "1\n", || way.cut(), "2\n3\n");
-        hears(&mut member, "not committed");
+        hears(&mut member, "offset commit failed");
         way.lead_to(&node);
         ok(&node, &["produce", "t"], b"4\n");
         member.expect("4\n");
@@ -112,7 +112,7 @@ fn a_deleted_topic_ends_no_member_that_has_others() {
     ok(&node, &["topic", "create", "b"], b"");
     let mut member = Following::start(&node, &["a", "b", "-g", "g", "-v"]);
     prints(&mut member, "1\n", || drop(ok(&node, &["topic", "delete", "a", "-y"], b"")), "2\n3\n");
-    hears(&mut member, "not committed");
+    hears(&mut member, "offset commit failed");
     ok(&node, &["produce", "b"], b"4\n");
     member.expect("4\n");
 }
@@ -126,7 +126,7 @@ fn a_member_that_follows_hears_that_its_topic_was_deleted() {
         let mut member = Following::start(&node, &[&["a", "-g", protocol, "--protocol", protocol][..], &soon].concat());
         member.expect("1\n");
         ok(&node, &["topic", "delete", "a", "-y"], b"");
-        hears(&mut member, "a was deleted: it is read again when it is made again");
+        hears(&mut member, "topic 'a' was deleted; reading will resume if it is recreated");
     }
 }
 
@@ -229,7 +229,7 @@ fn a_topic_that_a_pattern_has_found_is_told_to_be_new_once() {
     member.expect("a\n");
     member.signal(Signal::SIGINT);
     let said = member.ended().2;
-    assert_eq!(said.matches("t1 was deleted and made again").count(), 1, "{said}");
+    assert_eq!(said.matches("topic 't1' was deleted and recreated").count(), 1, "{said}");
 }
 
 /// Partition 1 needs no second window, so it is not being read when the topic is made again.
@@ -296,7 +296,7 @@ fn a_member_whose_reader_pauses_says_that_records_may_come_again() {
     let state = || String::from_utf8(ok(&node, &["group", "list"], b"")).unwrap();
     until("it has left", LONG, || state().contains("Empty").then_some(()));
     member.expect("2\n");
-    hears(&mut member, "may come again");
+    hears(&mut member, "may be redelivered");
 }
 
 #[test]
@@ -306,7 +306,7 @@ fn a_member_that_was_put_out_before_its_last_commit_says_so() {
     let mut member = Following::start(&node, &["t", "-g", "g", "-c", "3"]);
     prints(&mut member, "1\n", || drop(ok(&node, &["group", "kick", "g", "--all", "-y"], b"")), "2\n3\n");
     let (_, _, stderr) = member.ended();
-    assert!(stderr.contains("may come again"), "{stderr}");
+    assert!(stderr.contains("may be redelivered"), "{stderr}");
 }
 
 /// The second one has waited in vain for its share, and has ended; the first one would end, too, with nothing left of its own.
@@ -357,7 +357,7 @@ fn an_end_in_a_deleted_topic_is_none_in_the_next_of_its_name() {
         reading.signal(Signal::SIGCONT);
         let (code, rest, stderr) = reading.ended();
         assert_eq!((code, rest.as_str()), (Some(1), ""), "{stderr}");
-        assert!(stderr.contains("t-0 was not read to its end: its topic was deleted and made again"), "{stderr}");
+        assert!(stderr.contains("t-0 was not read to its end: the topic was deleted and recreated"), "{stderr}");
         check(&node, &["consume", "t", "-g", "g", "-e"], "a\nb\nc\n");
     }
 }

@@ -91,8 +91,8 @@ fn a_target_is_not_mirrored_again_for_an_old_end() {
 #[test]
 fn a_healthy_transaction_is_not_torn() {
     let verbs: [(&[&str], _); 2] = [
-        (&["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], "does not hang"),
-        (&["txn", "hanging", "-t", "t", "--longer-than", "0s"], "no transaction hangs"),
+        (&["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], "is not hanging"),
+        (&["txn", "hanging", "-t", "t", "--longer-than", "0s"], "no hanging transactions"),
     ];
     for (verb, said) in verbs {
         let watched = Watched::start();

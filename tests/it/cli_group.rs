@@ -60,13 +60,13 @@ fn positions_are_moved_by_every_strategy() {
     ok(&node, &["group", "reset", "g", "--to", "2", "-t", "t:0", "-y"], b"");
     check(&node, &["consume", "t", "-g", "g", "-c", "1"], "3\n");
     for (arguments, status, told) in [
-        (&["reset", "g", "--to", "sideways", "-y"][..], 2, "not a place"),
+        (&["reset", "g", "--to", "sideways", "-y"][..], 2, "invalid offset 'sideways'"),
         (&["reset", "g", "--to", "file:/nowhere", "-y"], 1, "/nowhere"),
-        (&["reset", "g", "--to", "1"], 1, "no terminal"),
-        (&["reset", "nobody", "--to", "1", "-y"], 1, "committed nothing"),
+        (&["reset", "g", "--to", "1"], 1, "without a terminal"),
+        (&["reset", "nobody", "--to", "1", "-y"], 1, "no committed offsets"),
         (&["reset", "g", "--to", "1", "-t", "t:5", "-y"], 1, "there is no partition"),
-        (&["export", "nobody"], 1, "committed nothing"),
-        (&["describe", "nobody"], 1, "no group 'nobody'"),
+        (&["export", "nobody"], 1, "no committed offsets"),
+        (&["describe", "nobody"], 1, "group 'nobody' does not exist"),
     ] {
         let output = klog(&node, &[&["group"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -134,7 +134,10 @@ fn records_in_a_partition_without_a_commit_are_told_beside_the_lag() {
     stdout.read_line(&mut String::new()).unwrap();
     for verb in ["list", "describe"] {
         let output = klog(&node, &["group", verb, "g"], b"");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("has committed nothing, with 2 records"), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains("excludes 2 records in partitions without a committed offset"),
+            "{output:?}"
+        );
     }
 }
 
@@ -181,10 +184,10 @@ fn a_mirror_takes_topics_records_and_positions_along() {
     assert_eq!(committed(&to, "g"), "t,0,3\n");
     check(&to, &["consume", "t", "-g", "g", "-e"], &lines(6..=11));
     for (arguments, status, told) in [
-        (&[from.address(), from.address()][..], 2, "both are the same cluster"),
-        (&[from.address(), "127.0.0.1:1"], 1, "the target"),
-        (&[from.address(), to.address(), "-t", "nothing"], 1, "no topic 'nothing'"),
-        (&[from.address(), to.address(), "-r", "-t", "("], 2, "not a regular expression"),
+        (&[from.address(), from.address()][..], 2, "source and target are the same cluster"),
+        (&[from.address(), "127.0.0.1:1"], 1, "target cluster"),
+        (&[from.address(), to.address(), "-t", "nothing"], 1, "topic 'nothing' does not exist in the source"),
+        (&[from.address(), to.address(), "-r", "-t", "("], 2, "invalid regular expression"),
     ] {
         let output = klog(&from, &[&["mirror"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -236,7 +239,10 @@ fn a_mirror_begins_anew_where_the_target_has_nothing() {
     ok(&to, &["produce", "t"], b"own\n");
     let output = klog(&from, &["mirror", from.address(), to.address()], b"");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success() && stderr.contains("has records already") && stderr.contains("after them: t\n"), "{stderr}");
+    assert!(
+        output.status.success() && stderr.contains("appending all source records") && stderr.contains("are not empty: t\n"),
+        "{stderr}"
+    );
     check(&to, &["consume", "t", "-e"], &format!("own\n{}", lines(1..=3)));
 }
 
@@ -266,7 +272,7 @@ fn a_mirror_leaves_a_group_alone_that_runs_in_the_target() {
     mirror.args(["mirror", from.address(), to.address(), "--groups", "g", "--follow", "--json"]);
     let mut mirror = Running(mirror.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
     let mut told = BufReader::new(mirror.0.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert_eq!(told.next().unwrap(), "klog: group g has members in the target and is left alone");
+    assert_eq!(told.next().unwrap(), "klog: skipping group 'g': it has active members in the target");
     // Each of them comes at the end of another look.
     for topic in ["u", "v"] {
         ok(&from, &["topic", "create", topic], b"");
@@ -461,9 +467,9 @@ fn what_would_not_be_done_is_told() {
         let output = klog(&node, &format!("group {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
         assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
     };
-    check("reset g --to +2 -t t -t other", 0, "no position to go by: other-0");
+    check("reset g --to +2 -t t -t other", 0, "no offset to reset to: other-0");
     check("reset g --to +2 -t other", 1, "--to earliest");
-    check("delete nobody", 1, "there is no group 'nobody'");
+    check("delete nobody", 1, "group 'nobody' does not exist");
     let (_member, mut stdout) = start(&node, &["consume", "t", "-g", "g"]);
     stdout.read_line(&mut String::new()).unwrap();
     check("delete g", 1, "NON_EMPTY_GROUP");
@@ -495,13 +501,13 @@ fn a_group_of_another_type_is_not_taken_for_dead() {
     }
     for (words, told) in [
         (&["kick", "app", "--all", "-y"][..], "is a streams group"),
-        (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable with members"),
+        (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable and has active members"),
         (&["delete", "app", "--dry-run"], "NON_EMPTY_GROUP"),
         (&["export", "queue"], "is a share group"),
         (&["forget", "queue", "t", "--dry-run"], "is a share group"),
         (&["reset", "queue", "--to", "0", "-t", "t", "--dry-run"], "is a share group"),
         (&["reset", "other", "--to", "group:queue", "--dry-run"], "is a share group"),
-        (&["describe", "none"], "there is no group"),
+        (&["describe", "none"], "group 'none' does not exist"),
     ] {
         let did = klog(&way.node, &[&["group"], words].concat(), b"");
         let said = String::from_utf8_lossy(&did.stderr);
@@ -535,7 +541,7 @@ fn workers_are_not_shown_as_consumers_without_partitions() {
     assert!(shown("list").contains("\tconnect/sessioned\t"), "{}", shown("list"));
     assert!(shown("describe").ends_with("\t-\n"), "{}", shown("describe"));
     let refused = klog(&node, &["consume", "t", "-g", "workers", "-e"], b"");
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("-g names another group"), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("choose another group with -g"), "{refused:?}");
 }
 
 /// librdkafka commits nothing in a partition that has given it nothing.
@@ -548,11 +554,11 @@ fn a_partition_without_a_position_is_not_passed_over_in_silence() {
         ok(&node, &["group", "reset", group, "-t", "t:0", "--to", "0", "-y"], b"");
     }
     ok(&node, &["produce", "t", "-p", "1"], b"1\n2\n3\n");
-    let words = "leaves out partitions in which it has committed nothing, with 3 records";
+    let words = "excludes 3 records in partitions without a committed offset";
     until(words, LONG, || told(&["group", "describe", "g"]).contains(words).then_some(()));
     ok(&node, &["group", "reset", "g", "--to", "latest", "-y"], b"");
     check(&node, &["group", "export", "g"], "t,0,0\nt,1,3\n");
-    assert!(told(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no position to go by: t-1"));
+    assert!(told(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no offset to reset to: t-1"));
 }
 
 #[test]

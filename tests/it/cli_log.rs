@@ -82,7 +82,7 @@ fn damage_is_found_taken_out_and_the_rest_is_served() {
     // A broker runs on it: reading is allowed, mending is not.
     shown(&["verify", path]);
     let output = log(&["repair", path, "-y"]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{output:?}");
     node.stop();
 
     let segment = data.join("t-0/00000000000000000000.log");
@@ -94,7 +94,9 @@ fn damage_is_found_taken_out_and_the_rest_is_served() {
     let output = log(&["verify", path, "--no-headers"]);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{stderr}");
-    for told in [format!("byte {batch_len}: {batch_len} bytes before the next batch are no batch"), "4 bytes up to the end".to_owned()] {
+    for told in
+        [format!("byte {batch_len}: {batch_len} bytes before the next batch are not a valid batch"), "4 bytes up to the end".to_owned()]
+    {
         assert!(stderr.contains(&told), "{told}: {stderr}");
     }
     assert_eq!(unread(&["log", "verify", path], b""), Some(1), "whether or not somebody reads the table");
@@ -106,7 +108,7 @@ fn damage_is_found_taken_out_and_the_rest_is_served() {
     assert_eq!(planned["repairs"].as_array().unwrap().len(), 4, "two pieces and two indexes: {planned}");
     assert_eq!(fs::read(&segment).unwrap().len(), whole.len() + 4, "a dry run changes nothing");
     let output = log(&["repair", path]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("no terminal"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("without a terminal"), "{output:?}");
     shown(&["repair", path, "-y"]);
     assert_eq!(fs::read(&segment).unwrap(), [&whole[..batch_len], &whole[2 * batch_len..]].concat());
     assert_eq!(fs::read(segment.with_extension(format!("log.damaged-{batch_len}"))).unwrap(), bytes[batch_len..2 * batch_len]);
@@ -140,7 +142,7 @@ fn a_dump_goes_on_behind_a_batch_whose_records_cannot_be_read() {
     fs::write(segment.with_file_name("leader-epoch-checkpoint"), b"0\n1\n\xff\n").unwrap();
     let repaired = log(&["repair", folder.path().to_str().unwrap(), "-y"]);
     assert_eq!(repaired.status.code(), Some(1), "{repaired:?}");
-    assert!(String::from_utf8_lossy(&repaired.stderr).contains("1 problem that a repair does not mend"), "{repaired:?}");
+    assert!(String::from_utf8_lossy(&repaired.stderr).contains("1 problem cannot be repaired"), "{repaired:?}");
     assert!(!segment.with_file_name("leader-epoch-checkpoint").exists());
     let again = log(&["repair", folder.path().to_str().unwrap(), "-y"]);
     assert!(again.status.code() == Some(1) && !String::from_utf8_lossy(&again.stderr).contains("nothing to repair"), "{again:?}");
@@ -168,7 +170,7 @@ fn a_folder_that_apache_kafka_runs_on_is_refused() {
     let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&lock, FcntlArg::F_SETLK(&whole)).unwrap();
     let output = log(&["repair", data.to_str().unwrap(), "-y"]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{output:?}");
     // No node takes a folder with a log that it has no metadata of, locked or not.
     fs::remove_dir_all(data.join("t-0")).unwrap();
     let serve = &["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
@@ -188,10 +190,10 @@ fn what_is_no_log_is_told() {
     let path = folder.path().to_str().unwrap();
     fs::create_dir(folder.path().join("backup-2024")).unwrap();
     for (arguments, status, told) in [
-        (&["verify", path][..], 1, "no folder of a partition"),
+        (&["verify", path][..], 1, "no partition directories found"),
         (&["verify", "/nowhere/at/all"], 1, "/nowhere/at/all"),
         (&["dump", "/etc/passwd"], 1, "not the .log file"),
-        (&["dump", path, "-f", "%q"], 2, "unknown verb %q"),
+        (&["dump", path, "-f", "%q"], 2, "unknown placeholder %q"),
         (&["dump", path, "-J", "-f", "%o"], 2, "-f and -J"),
     ] {
         let output = log(arguments);
@@ -210,7 +212,7 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
     for words in [&["verify"][..], &["repair", "-y"]] {
         let did = log(&[words, &[partition.to_str().unwrap()]].concat());
         let said = String::from_utf8_lossy(&did.stderr);
-        assert!(!did.status.success() && said.contains("before 0.11") && !said.contains("klog log repair"), "{words:?}: {said}");
+        assert!(!did.status.success() && said.contains("before Kafka 0.11") && !said.contains("klog log repair"), "{words:?}: {said}");
     }
     assert_eq!(fs::read(&segment).unwrap(), OLD_MESSAGE);
     let damaged = [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat();
@@ -222,7 +224,7 @@ fn whole_records_of_an_old_format_are_not_taken_for_damage() {
     fs::write(later.join("00000000000000000000.log"), b"no batch").unwrap();
     for verb in ["verify", "dump"] {
         let said = String::from_utf8(log(&[verb, folder.path().to_str().unwrap()]).stderr).unwrap();
-        assert!(said.contains("before 0.11") && said.contains("young-0"), "{verb}: {said}");
+        assert!(said.contains("before Kafka 0.11") && said.contains("young-0"), "{verb}: {said}");
     }
     // Bytes that only look like that are damage.
     fs::write(&segment, damaged).unwrap();
@@ -246,7 +248,7 @@ fn a_partition_behind_a_link_is_not_mended_while_its_node_runs() {
     }
     for named in ["t-0", "t-0/", "t-0/00000000000000000000.log", "../current/"] {
         let output = log(&["repair", data.join(named).to_str().unwrap(), "-y"]);
-        assert!(String::from_utf8_lossy(&output.stderr).contains("a broker runs on"), "{named}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{named}: {output:?}");
     }
 }
 

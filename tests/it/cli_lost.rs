@@ -47,7 +47,7 @@ fn what_the_first_try_did_is_no_failure_of_the_second() {
         (ApiKey::ListGroups, "group list", 0, ""),
         (ApiKey::DeleteGroups, "group delete g -y", 0, ""),
         (ApiKey::DeleteTopics, "topic delete t -y", 0, ""),
-        (ApiKey::CreateTopics, "topic create u", 1, "may have been made just now"),
+        (ApiKey::CreateTopics, "topic create u", 1, "may have created it"),
     ] {
         watched.loses_answer(api);
         let ended = through(&watched, words, b"");
@@ -90,7 +90,7 @@ fn a_topic_whose_settings_are_not_told_is_not_called_healthy() {
     watched.answers::<DescribeConfigsRequest>(DescribeConfigsResponse { results, ..Default::default() });
     for (words, code, is_told) in [("t --health under-min-isr", 1, true), ("t", 0, true), ("t --health offline", 0, false)] {
         let ended = through(&watched, &format!("topic describe {words}"), b"");
-        assert_eq!((ended.0, ended.1.contains("settings are not known")), (Some(code), is_told), "{words}: {ended:?}");
+        assert_eq!((ended.0, ended.1.contains("cannot describe configs")), (Some(code), is_told), "{words}: {ended:?}");
     }
 }
 
@@ -152,7 +152,7 @@ fn records_that_go_before_they_are_read_are_told() {
         ok(&watched.node, &["produce", "t"], lines(1..=9).as_bytes());
         watched.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "4", "-y"]));
         let (code, said) = through(&watched, &words.replace("FROM", &watched.address).replace("TO", other.address()), b"");
-        assert!(code == Some(0) && said.contains("t-0: offset 0 was trimmed away before it was read: all before 4"), "{words}: {said}");
+        assert!(code == Some(0) && said.contains("t-0: offset 0 was deleted before it was read; skipping to offset 4"), "{words}: {said}");
     }
 }
 
@@ -164,13 +164,13 @@ fn records_that_go_between_two_runs_are_told() {
     ok(&watched.node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
     for words in &both {
         let (code, said) = through(&watched, words, b"");
-        assert!(code == Some(0) && !said.contains("left out"), "{words}: {said}");
+        assert!(code == Some(0) && !said.contains("skipping"), "{words}: {said}");
     }
     ok(&watched.node, &["produce", "t"], lines(4..=9).as_bytes());
     ok(&watched.node, &["topic", "trim", "t", "-o", "6", "-y"], b"");
     for words in &both {
         let (code, said) = through(&watched, words, b"");
-        assert!(code == Some(0) && said.contains("t-0: offset 3 was trimmed away before it was read: all before 6"), "{words}: {said}");
+        assert!(code == Some(0) && said.contains("t-0: offset 3 was deleted before it was read; skipping to offset 6"), "{words}: {said}");
     }
 }
 
@@ -183,7 +183,7 @@ fn a_copy_whose_target_is_made_again_fails() {
         node(&["topic", "create", "c"]);
     });
     let (code, said) = through(&watched, "topic copy t c", b"");
-    assert!(code == Some(1) && said.contains("'c' was deleted meanwhile") && !said.contains("c stays"), "{said}");
+    assert!(code == Some(1) && said.contains("'c' was deleted during the run") && !said.contains("c was kept"), "{said}");
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_copy_that_fails_says_what_it_leaves() {
     let node = Node::start();
     ok(&node, &["produce", "t"], "x".repeat(500).as_bytes());
     let output = klog(&node, &["topic", "copy", "t", "c", "-c", "max.message.bytes=100"], b"");
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("c stays"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("c was kept"), "{output:?}");
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn who_reads_to_an_end_gives_up_a_group_that_cannot_be_joined() {
         (0..1000).for_each(|_| watched.before(api, |request, _| request.clear()));
         let words = ["consume", "t", "-e", "-g", "g", "--protocol", protocol, "-X", "default.api.timeout.ms=2000"];
         let output = klog(&watched.node, &words, b"");
-        assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("joining the group"), "{output:?}");
+        assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cannot join the group"), "{output:?}");
     }
 }
 
@@ -219,9 +219,10 @@ fn reading_that_goes_back_is_told_and_no_copy_in_transactions_does() {
     ok(&watched.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&watched.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     ok(&watched.node, &["produce", "t"], lines(4..=6).as_bytes());
-    let twice = "t-0 is copied up to offset 3, and no longer has all";
+    let twice = "t-0 was copied up to offset 3, but the source no longer has all";
     // Who knows the epoch of its position asks once more without it.
-    let cases = [("consume t -o 3 -e", 1, 0, "t-0: the log ends before offset 3"), ("topic copy t c --txn id", 2, 1, twice)];
+    let cases =
+        [("consume t -o 3 -e", 1, 0, "t-0: the log ends or was truncated before offset 3"), ("topic copy t c --txn id", 2, 1, twice)];
     for (words, asks_count, code, says) in cases {
         for _ in 0..asks_count {
             watched.changes(|asked: &mut FetchRequest| {
@@ -259,10 +260,7 @@ fn an_end_that_the_log_has_lost_is_not_waited_for() {
         is_cut.store(false, Ordering::Relaxed);
         watched.before(ApiKey::Fetch, move |_, _| is_cut.store(true, Ordering::Relaxed));
         let (code, said) = through(&watched, words, b"");
-        assert!(
-            code == Some(0) && said.contains("t-0 went up to offset 9, and has lost records since: it is read up to 3"),
-            "{words}: {said}"
-        );
+        assert!(code == Some(0) && said.contains("t-0 was truncated and no longer ends at offset 9; reading up to 3"), "{words}: {said}");
     }
     check(&other, &["consume", "t", "-e"], &lines(1..=3));
 }
@@ -315,11 +313,11 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
     let [consumed, mirrored, copied] = verbs(&node);
     assert_eq!(consumed.1, lines(7..=11));
     for (code, _, said) in [consumed, mirrored] {
-        assert!(code == Some(0) && said.contains("it is read from 3 on"), "{said}");
+        assert!(code == Some(0) && said.contains("resuming from 3,"), "{said}");
     }
-    assert!(copied.0 == Some(1) && copied.2.contains("t-0 is copied up to offset 6"), "{copied:?}");
+    assert!(copied.0 == Some(1) && copied.2.contains("t-0 was copied up to offset 6"), "{copied:?}");
     let [consumed, mirrored, copied] = verbs(&node);
-    assert!(consumed.1.is_empty() && !mirrored.2.contains("is read from") && copied.0 == Some(1), "{consumed:?} {mirrored:?} {copied:?}");
+    assert!(consumed.1.is_empty() && !mirrored.2.contains("resuming from") && copied.0 == Some(1), "{consumed:?} {mirrored:?} {copied:?}");
     check(&other, &["consume", "t", "-e"], &lines(1..=11));
     check(&other, &["consume", "t", "-e", "-g", "idle"], &lines(7..=11));
 }
@@ -341,7 +339,7 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     ok(&node, &["produce", "t"], b"7\n");
     assert_eq!(klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"").status.code(), Some(1));
     let output = klog(&node, &["consume", "t", "-g", "g", "-e"], b"");
-    assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("it is read from 3 on"), "{output:?}");
+    assert!(output.stdout == b"7\n" && String::from_utf8_lossy(&output.stderr).contains("resuming from 3,"), "{output:?}");
     check(&node, &["group", "export", "g"], "t,0,4\n");
 }
 
@@ -363,7 +361,7 @@ fn a_password_is_changed_at_once_or_it_is_told_how_far() {
         Some(k51::AlterUserScramCredentialsResponse { results, ..Default::default() })
     });
     let (code, said) = through(&watched, "user create bob --password-stdin", b"one\n");
-    assert!(code == Some(1) && said.contains("'bob' has the new password for SCRAM-SHA-256\n"), "{said}");
+    assert!(code == Some(1) && said.contains("the password of 'bob' was set for SCRAM-SHA-256\n"), "{said}");
     assert_eq!(*asked.lock().unwrap(), [vec![1, 2], vec![1], vec![2]]);
 }
 
@@ -388,7 +386,7 @@ fn a_user_who_is_deleted_in_part_is_said_to_be_there() {
     ok(&watched.node, &["user", "create", "bob", "--password-stdin"], b"one\n");
     let _held = watched.holds(ApiKey::AlterUserScramCredentials);
     let (code, said) = through(&watched, "user delete bob -y -X default.api.timeout.ms=4000 -X request.timeout.ms=4000", b"");
-    assert!(code == Some(1) && said.contains("'bob' can still log in, at least by SCRAM-SHA-512"), "{said}");
+    assert!(code == Some(1) && said.contains("'bob' can still authenticate, at least with SCRAM-SHA-512"), "{said}");
 }
 
 #[test]
@@ -423,7 +421,7 @@ fn a_signal_ends_a_member_that_asks_where_the_log_ends_now() {
     arrived.recv_timeout(LONG).unwrap();
     member.signal(Signal::SIGTERM);
     let (code, _, said) = member.ended();
-    assert!(code == Some(1) && said.contains("a signal came before the end"), "{said}");
+    assert!(code == Some(1) && said.contains("interrupted before the end"), "{said}");
 }
 
 #[test]
@@ -489,7 +487,7 @@ fn a_change_without_an_answer_is_not_said_to_have_failed() {
     ] {
         let held = watched.holds(api);
         let (code, said) = through(&watched, &format!("{words} -X default.api.timeout.ms=2000 -X request.timeout.ms=2000"), b"");
-        assert_eq!((code, said.contains("may have been made")), (Some(1), is_change), "{words}: {said}");
+        assert_eq!((code, said.contains("may still have been applied")), (Some(1), is_change), "{words}: {said}");
         held.recv_timeout(LONG).unwrap();
     }
 }
@@ -509,7 +507,7 @@ fn nor_is_a_change_of_a_group_a_broker_or_a_transaction() {
         let (writer, input) = crate::cli_txn::writer(&watched.node, "t", "id");
         let _held = watched.holds(api);
         let (code, said) = through(&watched, &format!("{words} -X default.api.timeout.ms=2000 -X request.timeout.ms=2000"), b"");
-        assert!(code == Some(1) && said.contains("may have been made"), "{words}: {said}");
+        assert!(code == Some(1) && said.contains("may still have been applied"), "{words}: {said}");
         drop(input);
         crate::cli_txn::ended(writer);
     }
@@ -548,7 +546,12 @@ fn a_copy_does_not_go_on_behind_what_its_target_has_lost() {
     });
     let output = klog(&watched.node, &copy.split(' ').collect::<Vec<_>>(), b"");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && said.contains("c-0 went up to offset 3") && said.contains("id -t t:0 --to"), "{said}");
+    assert!(
+        output.status.code() == Some(1)
+            && said.contains("c-0 has lost records in the target: its end offset was 3")
+            && said.contains("id -t t:0 --to"),
+        "{said}"
+    );
     ok(&watched.node, &["group", "reset", "id", "-t", "t:0", "--to", "1", "-y"], b"");
     ok(&watched.node, &copy.split(' ').collect::<Vec<_>>(), b"");
 }

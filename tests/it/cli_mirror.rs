@@ -28,7 +28,7 @@ impl Follower {
             Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from, to.address(), "--follow", "--groups", "g"]));
         // Not every test has that group.
         let says = std::mem::replace(&mut follower.says, Box::new(std::iter::empty()));
-        follower.says = Box::new(says.filter(|line| !line.contains("no group of the source matches 'g'")));
+        follower.says = Box::new(says.filter(|line| !line.contains("no group in the source matches 'g'")));
         follower
     }
 
@@ -138,7 +138,7 @@ fn records_that_come_before_their_settings_end_no_mirror_that_follows() {
     // What the target alone refuses ends it.
     ok(&to, &["topic", "config", "set", "t", "message.timestamp.before.max.ms=1000"], b"");
     ok(&from, &["produce", "t", "--timestamp", "1000"], b"3\n");
-    mirror.says("offset 3 was not stored");
+    mirror.says("offset 3 was not written");
     assert_eq!(until("it ends", LONG, || mirror.child.try_wait().unwrap()).code(), Some(1));
     check(&to, &["consume", "t", "-e"], &all);
 }
@@ -175,7 +175,7 @@ fn a_refused_record_leaves_no_gap_and_nothing_comes_twice_for_it() {
         let mirror = ["mirror", from.address(), to.address()];
         for _ in 0..2 {
             let output = klog(&to, &mirror, b"");
-            assert!(String::from_utf8_lossy(&output.stderr).contains("offset 300 was not stored"), "{output:?}");
+            assert!(String::from_utf8_lossy(&output.stderr).contains("offset 300 was not written"), "{output:?}");
             check(&to, &["consume", "t", "-e", "-f", "%k\\n"], &lines(1..=300));
         }
         ok(&to, &["topic", "config", "set", "t", "max.message.bytes=9000", "cleanup.policy=delete"], b"");
@@ -193,7 +193,10 @@ fn a_group_that_cannot_be_moved_is_a_failure() {
     check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
     ok(&to, &["mirror", from.address(), to.address()], b"");
     let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "g"], b"");
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("g is not moved in t-0"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cannot sync group 'g' in t-0"),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -245,7 +248,7 @@ fn settings_of_a_deleted_topic_are_not_those_of_the_next_of_its_name() {
     drop(mirror);
     // Another run cannot know who has set it.
     ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
-    Follower::start(from.address(), &to).says("topic 't' has cleanup.policy=compact in the target, and keeps less");
+    Follower::start(from.address(), &to).says("topic 't' has cleanup.policy=compact in the target and retains less");
 }
 
 #[test]
@@ -262,7 +265,7 @@ fn a_source_that_is_made_again_between_two_looks_is_told_and_has_its_own_setting
     });
     // A commit may be the first to hear of it.
     assert!(
-        mirror.says.any(|line| line.contains("t was deleted and made again in the source") || line.contains("deleted in the source: t"))
+        mirror.says.any(|line| line.contains("'t' was deleted and recreated in the source") || line.contains("deleted in the source: t"))
     );
     until_it_has(&to, "t", "1\n2\n");
 }
@@ -349,7 +352,7 @@ fn a_target_that_is_deleted_gets_everything_whether_records_are_under_way_or_not
     ["busy", "idle"].into_iter().for_each(|topic| until_it_has(&to.node, topic, "1\n"));
     to.before(ApiKey::Produce, |_, node| node(&["topic", "delete", "busy", "idle", "-y"]));
     ok(&from, &["produce", "busy"], b"2\n");
-    mirror.says("in the target, and to be mirrored anew");
+    mirror.says("in the target, mirroring again from the beginning");
     until_it_has(&to.node, "busy", "1\n2\n");
     until_it_has(&to.node, "idle", "1\n");
 }
@@ -373,7 +376,7 @@ fn a_target_that_has_lost_records_gets_them_again() {
     to.cluster("kill 2").good();
     to.cluster("start 3").good();
     ok(&from, &["produce", "t"], b"3\n");
-    mirror.says("t-0 went up to offset 2 in the target, and has lost records since");
+    mirror.says("t-0 has lost records in the target: its end offset was 2");
     assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
     to.klog(&["mirror", from.address(), &brokers, "--name", "m"]).good();
     has("1\n3\n1\n2\n3\n");
@@ -393,7 +396,7 @@ fn what_the_target_refuses_leaves_the_rest_to_be_done() {
     }
     let mirror = ["mirror", from.address(), to.address(), "--groups", "a|b"];
     // Groups would be put at the end.
-    fails(&[&mirror[..], &["-X", "acks=0"]].concat(), 2, "without acks");
+    fails(&[&mirror[..], &["-X", "acks=0"]].concat(), 2, "cannot copy with acks=0");
     ok(&to, &["acl", "add", "all", "--user", "*", "--group", "a", "--deny"], b"");
     fails(&mirror, 1, "1 group in");
     check(&to, &["group", "export", "b"], "t,0,1\n");
@@ -411,7 +414,10 @@ fn a_group_is_not_passed_over_where_the_target_does_not_say_its_end() {
     to.before(ApiKey::Produce, |_, _| ());
     (0..1000).for_each(|_| to.before(ApiKey::ListOffsets, |request, _| request.clear()));
     let output = klog(&from, &["mirror", from.address(), &to.address, "--groups", "g"], b"");
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("g are not moved in t-0"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cannot sync offsets in t-0 for group 'g'"),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -422,7 +428,7 @@ fn a_mirror_that_follows_outlives_a_source_that_is_away() {
     let mut mirror = Follower::start(&from.address, &to);
     mirrored("1\n");
     from.set_cut(true);
-    mirror.says("it is tried again");
+    mirror.says("; retrying");
     from.set_cut(false);
     ok(&from.node, &["produce", "t"], b"2\n");
     mirrored("1\n2\n");
@@ -581,7 +587,7 @@ fn a_mirror_that_follows_begins_without_a_partition_that_nobody_leads() {
         until("it is mirrored", LONG, || (klog(&to, &["consume", "t", "-e", "-p", partition], b"").stdout == expected).then_some(()));
     };
     let mut mirror = Follower::start(&brokers, &to);
-    mirror.says("it is mirrored when its leader answers");
+    mirror.says("starts when its leader is available");
     has("0", b"since\n");
     from.cluster("start 3").good();
     has("1", b"before\nsince\n");
@@ -608,7 +614,7 @@ fn a_loss_in_the_target_is_noted_though_the_source_is_away() {
     from.set_cut(true);
     go_on.send(()).unwrap();
     drop(asked);
-    mirror.says("the source is waited for");
+    mirror.says("waiting for the source cluster");
     from.set_cut(false);
     assert_eq!(mirror.child.wait().unwrap().code(), Some(1));
     ok(&to.node, &words, b"");
@@ -650,7 +656,7 @@ fn a_mirror_that_follows_does_not_go_on_with_another_cluster() {
     until_it_has(&to.node, "t", "1\n");
     to.answers::<MetadataRequest>(MetadataResponse { cluster_id: Some("another".to_owned()), ..Default::default() });
     ok(&from, &["topic", "create", "new"], b"");
-    mirror.says("another cluster has taken the target's place");
+    mirror.says("the target was replaced by a different cluster");
 }
 
 #[test]
@@ -658,7 +664,7 @@ fn a_target_that_holds_everything_up_is_told_of() {
     let (from, to) = (Node::start(), Watched::start());
     ok(&from, &["produce", "t"], b"x\n");
     let _held = to.holds(ApiKey::Produce);
-    Follower::start(from.address(), &to.node).says("the target is slow to take some records");
+    Follower::start(from.address(), &to.node).says("stalled waiting for the target");
 }
 
 #[test]
@@ -667,7 +673,7 @@ fn a_target_that_takes_nothing_is_told_of_though_the_buffer_is_full() {
     ok(&from, &["produce", "t"], lines(1..=100_000).as_bytes());
     to.refuses_records();
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
-    Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).says("and all others wait for them: ");
+    Follower::of(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).says("the target to acknowledge records: ");
 }
 
 /// The target may be an archive, or the cluster that was meant to be the source.
@@ -682,7 +688,7 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     ok(&to, &["topic", "create", "later", "unset", "-c", "retention.ms=-1"], b"");
     ["later", "unset", "week"].into_iter().for_each(|topic| drop(ok(&to, &["produce", topic], b"old\n")));
     let mut mirror = Follower::start(from.address(), &to);
-    assert!(mirror.says.any(|line| line.contains("'archive' stays at retention.ms=-1")));
+    assert!(mirror.says.any(|line| line.contains("keeping retention.ms=-1 for topic 'archive'")));
     let shown = |topic: &str, expected: &str| {
         let get = ["topic", "config", "get", topic, "cleanup.policy", "retention.ms", "segment.ms", "--no-headers"];
         let values = || {
@@ -702,7 +708,7 @@ fn a_target_loses_no_records_to_the_retention_of_its_source() {
     ok(&from, &["topic", "config", "set", "later", "retention.ms=7200000", "segment.ms=7000"], b"");
     shown("later", "delete -1 7000");
     ok(&from, &["topic", "config", "unset", "unset", "retention.ms"], b"");
-    assert!(mirror.says.any(|line| line.contains("'unset' stays at retention.ms=-1") && line.contains(to.address())));
+    assert!(mirror.says.any(|line| line.contains("keeping retention.ms=-1 for topic 'unset'") && line.contains(to.address())));
     ok(&from, &["topic", "config", "set", "week", "retention.ms=-1"], b"");
     shown("week", "delete -1 604800000");
 }
@@ -716,8 +722,8 @@ fn a_target_with_records_is_compacted_no_more_than_it_was() {
     ok(&to, &["topic", "create", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=9000000"], b"");
     ["t", "lag"].into_iter().for_each(|topic| drop(ok(&to, &["produce", topic, "-K:"], b"k:old\n")));
     let said = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
-    assert!(said.contains("so it deletes by age or size what the source keeps"), "{said}");
-    assert!(said.contains("stays at max.compaction.lag.ms") && !said.contains("INVALID_CONFIG"), "{said}");
+    assert!(said.contains("deletes records by age or size that the source retains"), "{said}");
+    assert!(said.contains("keeping max.compaction.lag.ms") && !said.contains("INVALID_CONFIG"), "{said}");
     check(&to, &["topic", "config", "get", "t", "cleanup.policy", "--no-headers"], "cleanup.policy\tdelete\tdefault\n");
     check(&to, &["topic", "config", "get", "lag", "min.compaction.lag.ms", "--no-headers"], "min.compaction.lag.ms\t9000000\ttopic\n");
 }
@@ -736,14 +742,14 @@ fn a_dry_run_shows_what_a_run_would_do() {
     for _ in 0..2 {
         let shown = klog(&from, &[&dry[..], &["--groups", ".*"]].concat(), b"");
         assert_eq!(String::from_utf8_lossy(&shown.stdout), "new\t1\t0\twould be made\t-\nt\t2\t1\twould grow from 1\tsegment.ms=7000\n");
-        assert!(String::from_utf8_lossy(&shown.stderr).contains("not further there: g\n"), "{shown:?}");
+        assert!(String::from_utf8_lossy(&shown.stderr).contains("already ahead in the target: g\n"), "{shown:?}");
     }
     assert_eq!(klog(&from, &[&dry[..], &["--replicas", "3"]].concat(), b"").status.code(), Some(1));
     for side in [&from, &to] {
         ok(side, &["produce", "new"], b"a\n");
     }
     let said = String::from_utf8(klog(&from, &[&dry[..], &["-t", "new", "--groups", ".*"]].concat(), b"").stderr).unwrap();
-    assert!(said.contains("has records already") && !said.contains("groups that"), "{said}");
+    assert!(said.contains("target topics that are not empty") && !said.contains("groups whose offsets"), "{said}");
 }
 
 #[test]
@@ -756,7 +762,7 @@ fn a_dry_run_says_what_either_side_would_refuse_and_shows_the_rest() {
     ok(&to, &["acl", "add", "describe", "--user", "ANONYMOUS", "--topic", "a"], b"");
     let shown = klog(&from, &["mirror", from.address(), to.address(), "--dry-run", "--no-headers"], b"");
     let said = String::from_utf8_lossy(&shown.stderr);
-    assert!(said.contains("topic 'a' in the target") && said.contains("how far earlier runs came"), "{said}");
+    assert!(said.contains("topic 'a' in the target") && said.contains("progress of earlier runs"), "{said}");
     assert_eq!((shown.status.code(), &shown.stdout[..]), (Some(1), &b"b\t2\t0\twould grow from 1\t-\n"[..]));
 }
 
@@ -766,7 +772,7 @@ fn only_the_groups_of_mirrors_are_left_behind_and_no_other_holds_their_positions
     ok(&from, &["produce", "t"], b"a\n");
     ok(&from, &["consume", "t", "-e", "-g", "klog-mirrored"], b"");
     let output = klog(&from, &["mirror", from.address(), to.address(), "--name", "klog-mirrored"], b"");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("would move the positions of the consumer group"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("would overwrite the committed offsets of the consumer group"), "{output:?}");
     ok(&from, &["mirror", from.address(), to.address(), "--groups", ".*"], b"");
     check(&to, &["group", "export", "klog-mirrored"], "t,0,1\n");
 }

@@ -41,7 +41,7 @@ fn a_group_that_stays_too_far_back_is_told_of() {
     };
     assert!(!mirrored_at("20").contains("too long ago"));
     let told = mirrored_at("40");
-    assert!(told.contains("it stays at 10 there"), "{told}");
+    assert!(told.contains("the group stays at offset 10 there"), "{told}");
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn a_mirror_and_a_copy_do_not_share_their_positions() {
         ok(&from, &first, b"");
         until("it has a position", LONG, || klog(&from, &["group", "export", name], b"").stdout.contains(&b',').then_some(()));
         let output = klog(&from, &second, b"");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("positions of the copy or mirror of that name"), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("offsets of the copy or mirror with that name"), "{output:?}");
     }
 }
 
@@ -71,7 +71,7 @@ fn records_go_on_while_the_source_takes_no_positions() {
         let topic = ResponseTopic { name: "t".into(), topic_id: request.topics.first()?.topic_id, partitions };
         Some(OffsetCommitResponse { topics: vec![topic], ..<_>::default() })
     });
-    follower.says("has not noted where the mirror is");
+    follower.says("cannot commit the mirror's offsets in the source");
     ok(&from.node, &["produce", "t"], b"2\n");
     has("1\n2\n");
 }
@@ -84,7 +84,10 @@ fn positions_of_a_group_that_never_had_members_are_left_alone() {
     ok(&from, &["group", "reset", "app", "-t", "t", "--to", "1", "-y"], b"");
     for words in [&["mirror", from.address(), to.address(), "--name", "app"][..], &["topic", "copy", "t", "c", "--txn", "app"]] {
         let output = klog(&from, words, b"");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("would move the positions of the consumer group"), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains("would overwrite the committed offsets of the consumer group"),
+            "{output:?}"
+        );
     }
 }
 
@@ -115,7 +118,7 @@ fn a_position_that_was_moved_by_hand_holds_for_the_same_target_alone() {
     ok(&from, &[&mirror[..], &["--groups", "g"]].concat(), b"");
     check(&to, &["group", "export", "g"], "t,0,1\n");
     let told = klog(&from, &["group", "reset", "m", "--to", "current", "-y"], b"").stderr;
-    assert!(String::from_utf8_lossy(&told).contains("one that runs now is no member, and commits over them"));
+    assert!(String::from_utf8_lossy(&told).contains("a running one is not a group member and will overwrite this reset"));
     back();
     ok(&from, &mirror, b"");
     check(&to, &["consume", "t", "-e"], "1\n2\n3\n3\n");
@@ -148,7 +151,7 @@ fn a_group_is_moved_in_an_empty_partition_of_a_target_that_was_made_beforehand()
     ok(&from, &["produce", "t"], b"3\n");
     ok(&from, &["topic", "trim", "t", "-o", "end", "-y"], b"");
     let told = String::from_utf8(klog(&from, &mirror, b"").stderr).unwrap();
-    assert!(told.contains("offset 2 was trimmed away before it was read"), "{told}");
+    assert!(told.contains("offset 2 was deleted before it was read"), "{told}");
 }
 
 /// As all that come from one container image have.
@@ -167,7 +170,7 @@ fn two_clusters_with_one_id_are_two() {
     ok(&to, &["topic", "delete", "t", "-y"], b"");
     ok(&to, &["produce", "t"], b"1\n");
     let told = klog(&from, &["mirror", from.address(), to.address()], b"").stderr;
-    assert!(String::from_utf8_lossy(&told).contains("needs a --name of its own"));
+    assert!(String::from_utf8_lossy(&told).contains("needs its own --name"));
 }
 
 #[test]
@@ -177,9 +180,9 @@ fn a_group_that_is_put_before_records_from_elsewhere_is_told_of() {
     ok(&to, &["produce", "t"], b"1\n");
     ok(&from, &["topic", "create", "t"], b"");
     ok(&from, &["group", "reset", "g", "-t", "t", "--to", "latest", "-y"], b"");
-    assert!(told().contains("group g gets all records that the target has in t-0"));
+    assert!(told().contains("group 'g' will consume all existing records of t-0"));
     ok(&from, &["produce", "t"], b"2\n");
-    assert!(told().contains("the target has records already"));
+    assert!(told().contains("target topics that are not empty"));
 }
 
 #[test]
@@ -190,7 +193,7 @@ fn defaults_by_which_the_target_keeps_less_are_told_once() {
     for _ in 0..2 {
         let told = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
         for setting in ["cleanup.policy=compact,delete", "retention.ms=604800000"] {
-            assert_eq!(told.matches(&format!("have {setting} by the target's default")).count(), 1, "{told}");
+            assert_eq!(told.matches(&format!("inherit the target's default {setting} and")).count(), 1, "{told}");
         }
     }
 }

@@ -42,16 +42,16 @@ fn what_a_version_cannot_say_is_not_left_unsaid() {
         (ApiKey::ElectLeaders, 0, "cluster elect --unclean t:0 -y", "does not support unclean elections"),
         (ApiKey::JoinGroup, 4, "consume t -g g --instance-id i -c 1", "does not support static members"),
         (ApiKey::CreateTopics, 3, "topic create u", "--replicas"),
-        (ApiKey::Metadata, 3, "topic describe typo", "without making it"),
-        (ApiKey::ListTransactions, 0, "txn list --longer-than 1s", "does not support listing transactions by how long they are open"),
+        (ApiKey::Metadata, 3, "topic describe typo", "without auto-creation"),
+        (ApiKey::ListTransactions, 0, "txn list --longer-than 1s", "does not support listing transactions by duration"),
         (ApiKey::ConsumerGroupHeartbeat, 0, "consume -r t.* -g g --protocol consumer -c 1", "does not support regular expressions"),
         (ApiKey::Produce, 6, "produce t -z zstd", "does not support zstd"),
-        (ApiKey::Produce, 2, "produce t", "Produce in a version from 3"),
-        (ApiKey::DescribeConfigs, 0, "topic config get t", "DescribeConfigs in a version from 1"),
+        (ApiKey::Produce, 2, "produce t", "Produce versions 3 to"),
+        (ApiKey::DescribeConfigs, 0, "topic config get t", "DescribeConfigs versions 1 to"),
     ] {
         let way = offering(api, Some(version_max));
         let (code, said) = run(&format!("-b {} {words}", way.address));
-        if code != Some(1) || !said.contains(told) || said.contains("may be stored") {
+        if code != Some(1) || !said.contains(told) || said.contains("have been stored") {
             wrong.push((words, code, said));
         }
     }

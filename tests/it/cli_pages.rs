@@ -53,7 +53,7 @@ fn completions_are_the_table() {
 
 /// Whether a program is installed; `.ci/run` installs those that are asked for here.
 fn has(program: &str) -> bool {
-    std::process::Command::new(program).arg("--version").output().is_ok()
+    std::process::Command::new(program).arg("--version").output().inspect_err(|_| crate::support::skip(program)).is_ok()
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn no_topic_is_pruned_where_a_move_was_refused() {
     watched.answers::<MetadataRequest>(wide);
     watched.answers::<AlterPartitionReassignmentsRequest>(AlterPartitionReassignmentsResponse::default());
     let output = klog(&watched.node, &["topic", "apply", "-f", "-", "--prune", "-y"], b"topics:\n  t: { replicas: 1 }\n");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("topic 'old' stays"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("topic 'old' was not deleted"), "{output:?}");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_group_that_cannot_be_joined_has_not_been_read() {
     ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "--health under-min-isr");
     let watched = with_a_group();
     let _held = watched.holds(ApiKey::JoinGroup);
-    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "has not told us our share");
+    ends(&watched.node, "consume t -g g --timeout 1s -X default.api.timeout.ms=5000", 1, "timed out waiting for a partition assignment");
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn nor_has_one_whose_rebalance_does_not_end() {
     });
     watched.answers_some(move |_: JoinGroupRequest| has_begun.load(Ordering::SeqCst).then(|| refused.clone()));
     let eager = "-X partition.assignment.strategy=range -X heartbeat.interval.ms=50";
-    ends(&watched.node, &format!("consume t -g g --timeout 5s -X default.api.timeout.ms=5000 {eager}"), 1, "joining the group");
+    ends(&watched.node, &format!("consume t -g g --timeout 5s -X default.api.timeout.ms=5000 {eager}"), 1, "cannot join the group");
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_reset_leaves_out_a_partition_without_a_leader_unless_it_is_named() {
     let only_way = format!("-X bootstrap.servers={}", watched.address);
     ends(&watched.node, &format!("group reset g -t t --to latest -y {only_way}"), 1, "t-1");
     check(&watched.node, &["group", "export", "g"], "t,0,0\n");
-    ends(&watched.node, &format!("group reset g --to latest -y {only_way}"), 0, "it is left out");
+    ends(&watched.node, &format!("group reset g --to latest -y {only_way}"), 0, "skipping this partition");
     check(&watched.node, &["group", "export", "g"], "t,0,1\n");
 }
 
@@ -212,7 +212,7 @@ fn records_that_wait_for_a_producer_id_are_told_of() {
     let _held = watched.holds(ApiKey::InitProducerId);
     let only_way = format!("bootstrap.servers={}", watched.address);
     let output = klog(&watched.node, &["produce", "t", "-X", "delivery.timeout.ms=6000", "-X", &only_way], b"x\n");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("brokers need a controller for that"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("brokers need a controller to allocate one"), "{output:?}");
 }
 
 #[test]

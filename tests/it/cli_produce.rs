@@ -68,7 +68,7 @@ fn one_signal_ends_a_writer_with_all_it_read_stored() {
     interrupt(&child);
     let (code, stderr) = ended(child);
     assert_eq!(code, Some(1), "{stderr}");
-    assert!(stderr.contains("10 bytes of an unfinished record were left out") && stderr.contains("nothing after record 2"), "{stderr}");
+    assert!(stderr.contains("discarded 10 bytes of an incomplete record") && stderr.contains("nothing after record 2"), "{stderr}");
     assert_eq!(stored(&node), "a\nb\n");
     // Where nothing was left out, the end is one like any other, also while the next record's time has not come.
     for pace in [&[][..], &["--rate", "1"]] {
@@ -101,13 +101,13 @@ fn a_signal_before_the_end_of_a_file_is_a_failure() {
         }
         interrupt(&child);
         let (code, stderr) = ended(child);
-        assert!(code == Some(1) && stderr.contains("a signal came before the end of the input"), "{input}: {code:?} {stderr}");
+        assert!(code == Some(1) && stderr.contains("interrupted before the end of the input"), "{input}: {code:?} {stderr}");
     }
     let (child, _stdin) = start(&node, &["--rate", "50", "-l", file.to_str().unwrap()]);
     until("some are stored", LONG, || (stored(&node).lines().count() > 2).then_some(()));
     interrupt(&child);
     let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("a signal came before the end of the input"), "{code:?} {stderr}");
+    assert!(code == Some(1) && stderr.contains("interrupted before the end of the input"), "{code:?} {stderr}");
     // What lies ready in a pipe is part of the input as well.
     let (child, mut stdin) = start(&node, &["--rate", "1"]);
     stdin.write_all("last\n".repeat(200).as_bytes()).unwrap();
@@ -262,7 +262,7 @@ fn a_signal_is_heard_between_transactions() {
     until_written(&node);
     interrupt(&child);
     let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("interrupted before the end"), "{stderr}");
     assert!(stored(&node).lines().count() < 100_000);
 }
 
@@ -380,7 +380,7 @@ fn a_measurement_that_is_broken_off_says_so() {
         until_written(&node);
         interrupt(&child);
         let (code, stderr) = ended(child);
-        assert!(code == Some(1) && stderr.contains("a signal came before the end"), "{stderr}");
+        assert!(code == Some(1) && stderr.contains("interrupted before the end"), "{stderr}");
     }
 }
 
@@ -403,7 +403,7 @@ fn input_that_has_no_end_of_a_record_does_not_take_all_memory() {
     let output = child.wait_with_output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(written.is_err() && output.status.code() == Some(1), "{stderr}");
-    assert!(stderr.contains("record 4: no end after 64") && stderr.contains("max.request.size"), "{stderr}");
+    assert!(stderr.contains("record 4: still incomplete after 64") && stderr.contains("max.request.size"), "{stderr}");
     check(&node, &["consume", "t", "-e"], "first\nsecond\n");
 }
 
@@ -452,7 +452,7 @@ fn the_first_record_of_a_topic_waits_for_a_broker_as_others_do() {
     watched.set_cut(true);
     writeln!(stdin, r#"{{"topic":"u","value":"b"}}"#).unwrap();
     drop(stdin);
-    assert!(said.any(|line| line.unwrap().contains("records of u wait")));
+    assert!(said.any(|line| line.unwrap().contains("retrying topic 'u'")));
     watched.set_cut(false);
     assert!(child.wait().unwrap().success());
     check(&watched.node, &["consume", "u", "-e"], "b\n");
@@ -529,7 +529,7 @@ fn a_run_that_cannot_go_on_says_what_it_has_stored() {
     ok(&node, &["topic", "create", "t"], b"");
     until("it ends", LONG, || stdin.write_all(b"b\n").err().map(drop).or_else(|| child.try_wait().unwrap().map(drop)));
     let (code, stderr) = ended(child);
-    assert!(code == Some(1) && stderr.contains("on is stored") && stderr.contains("1 record, "), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("and later records were not stored") && stderr.contains("1 record, "), "{stderr}");
 }
 
 /// Has 8 MB written to a topic whose batches may have a tenth of the usual size, and waits until all of it is there.

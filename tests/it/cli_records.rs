@@ -150,17 +150,17 @@ fn failures_say_what_to_do() {
         (&["group", "describe", &long], 1, "32767 bytes"),
         (&["topic", "list", "-X", &format!("client.id={long}")], 2, "32767 bytes"),
         (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 to 4294967295"),
-        (&["consume", "t", "--timeout", "9999999999d"], 2, "--timeout 9999999999d: not a duration, or one out of range"),
-        (&["topic", "copy", "there", "u", "--txn", ""], 2, "at least one character"),
+        (&["consume", "t", "--timeout", "9999999999d"], 2, "invalid --timeout '9999999999d': not a duration, or out of range"),
+        (&["topic", "copy", "there", "u", "--txn", ""], 2, "must not be empty"),
         (&["consume", "there", "-g", "g", "-X", "session.timeout.ms=1"], 1, "group.min.session.timeout.ms"),
-        (&["produce", "nothing"], 1, "--create makes it"),
-        (&["consume", "t", "-p", "0-200000"], 2, "no more than 100000 partitions"),
-        (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "inside of %h"),
+        (&["produce", "nothing"], 1, "use --create"),
+        (&["consume", "t", "-p", "0-200000"], 2, "at most 100000 can be listed"),
+        (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "nested %h"),
         (&["produce", "t", "-f", "%k{18446744073709551615}%v"], 2, "more than 4294967295 bytes"),
-        (&["bench", "produce", "--size", "18446744073709551615"], 2, "at most 104857600 bytes"),
-        (&["consume", "t", "-o", "foo"], 2, "'foo' is not a position"),
-        (&["consume", "t", "-o", "@12:30"], 2, "'@12:30' is not a position"),
-        (&["consume", "t", "-f", "%q"], 2, "unknown verb %q"),
+        (&["bench", "produce", "--size", "18446744073709551615"], 2, "maximum request size is 104857600 bytes"),
+        (&["consume", "t", "-o", "foo"], 2, "invalid offset 'foo'"),
+        (&["consume", "t", "-o", "@12:30"], 2, "invalid offset '@12:30'"),
+        (&["consume", "t", "-f", "%q"], 2, "unknown placeholder %q"),
         (&["consume", "t", "-X", "no.such=1"], 2, "unknown property 'no.such'"),
         (&["topic", "delete", "t"], 1, "does not exist"),
         (&["produce", "t", "--nonsense"], 2, "--nonsense"),
@@ -240,7 +240,7 @@ fn records_that_are_not_stored_are_kept() {
     assert_eq!((&line["line"], &line["input_b64"]), (&2.into(), &"e2JhZCD/".into()), "{line}");
     let output = klog(&node, &["produce", "small", "-J"], &kept);
     assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("no record: mend"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("unparsable input: correct"), "{output:?}");
     check(&node, &["consume", "small", "-e"], &format!("{input}a\n"));
 }
 
@@ -252,10 +252,10 @@ fn what_does_not_fit_a_format_is_kept_and_the_rest_is_read() {
     let failed = folder.path().join("failed");
     for (topic, format, input, stored, told) in [
         ("a", r"%p %v\n", "0 a\nx b\n0 c\n", "a\nc\n", "record 2: \"x\" is not a number"),
-        ("b", r"%k %v\n", "a 1\nb\nc 3\n", "1\n3\n", "record 2: it ends inside of a field"),
+        ("b", r"%k %v\n", "a 1\nb\nc 3\n", "1\n3\n", "record 2: unexpected end of record"),
         ("c", r"[%v]\r\n", "[1]\r\n2]\r\n[3]\r\n", "1\n3\n", "record 2: expected \"[\", found \"2\""),
         // Where a size says how long a record is, the next one cannot be found behind a bad one.
-        ("d", r"%p %V %v\n", "0 3 a\nb\nx 1 c\n0 1 d\n", "a\nb\n", "record 2: \"x\" is not a number; nothing after it was read"),
+        ("d", r"%p %V %v\n", "0 3 a\nb\nx 1 c\n0 1 d\n", "a\nb\n", "record 2: \"x\" is not a number; stopped reading"),
     ] {
         let output = klog(&node, &["produce", topic, "-f", format, "--failed", failed.to_str().unwrap()], input.as_bytes());
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -296,7 +296,7 @@ fn what_is_kept_names_its_topic_and_partition() {
     ok(&node, &["topic", "config", "set", "small", "max.message.bytes=100000"], b"");
     let output = klog(&node, &["produce", "-J", "--create"], &kept);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(stderr.contains("topic missing was created") && stderr.contains("22 records") && stderr.contains("2 not stored"), "{stderr}");
+    assert!(stderr.contains("created topic 'missing'") && stderr.contains("22 records") && stderr.contains("2 not stored"), "{stderr}");
     check(&node, &["consume", "missing", "-e", "--grep", "k:^k$"], &lines(1..=20));
     check(&node, &["consume", "small", "-p", "1", "-e", "-c", "1"], &format!("{large}\n"));
 }
@@ -325,7 +325,7 @@ fn a_size_that_the_format_cannot_hold_ends_the_reading_before_its_record() {
     for how in [&["-g", "g"][..], &["--tail", "3"], &["--order", "time"]] {
         let read = klog(&node, &[&["consume", "t", "-e", "-f", "%V{big8}%v"], how].concat(), b"");
         let said = String::from_utf8_lossy(&read.stderr);
-        assert!(said.contains("t-0, offset 1: a size of 255, where the format has room for 254"), "{how:?}: {said}");
+        assert!(said.contains("t-0, offset 1: size 255 exceeds the format's maximum of 254"), "{how:?}: {said}");
         assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"\x01a"[..]), "{how:?}");
     }
     check(&node, &["consume", "t", "-e", "-g", "g"], &format!("{long}\nb\n"));

@@ -132,7 +132,7 @@ fn who_follows_hears_of_a_silent_leader_and_reads_from_where_it_wanted() {
     stdout.read_exact(&mut read).unwrap();
     // It is silent, or has lost its lease by now.
     let mut stderr = BufReader::new(follower.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let told = stderr.any(|line| line.contains("t-1") && line.contains(" when "));
+    let told = stderr.any(|line| line.contains("t-1") && (line.contains("; waiting for one") || line.contains("; retrying")));
     place.cluster("resume 2").good();
     let mut rest = String::new();
     stdout.read_to_string(&mut rest).unwrap();
@@ -182,7 +182,7 @@ fn what_is_no_broker_is_told() {
         let address = speaking(answer);
         soon(&place, &["-b", &address.to_string(), "topic", "list"]).bad(1, &[told]);
     }
-    place.klog(&["-b", "host:port", "topic", "list"]).bad(2, &["'host:port' is not HOST:PORT"]);
+    place.klog(&["-b", "host:port", "topic", "list"]).bad(2, &["'host:port': expected HOST:PORT"]);
 }
 
 /// Answers every connection with these bytes.

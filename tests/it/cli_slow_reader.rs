@@ -47,7 +47,7 @@ fn a_signal_commits_nothing_that_lies_in_the_pipe() {
     assert_eq!(member.stdout.fill_buf().unwrap(), b"3");
     member.signal(Signal::SIGTERM);
     let (code, rest, stderr) = member.ended();
-    assert!(code == Some(0) && rest == "3\n" && stderr.contains("will come again"), "{code:?}, {} bytes, {stderr}", rest.len());
+    assert!(code == Some(0) && rest == "3\n" && stderr.contains("will be redelivered"), "{code:?}, {} bytes, {stderr}", rest.len());
     check(&node, &["group", "export", "g"], "t,0,2\n");
 }
 
@@ -131,7 +131,7 @@ fn a_topic_that_is_deleted_before_its_end_is_no_success() {
         }
         let (code, said) = take_slowly(&node, member);
         assert!(
-            code == Some(1) && ["made again", "topic 't' does not exist"].iter().any(|words| said.contains(words)),
+            code == Some(1) && ["recreated", "topic 't' does not exist"].iter().any(|words| said.contains(words)),
             "{protocol}: {code:?} {said}"
         );
     }
@@ -180,7 +180,7 @@ fn an_end_of_one_topic_is_not_used_in_the_next_of_its_name() {
     ok(&node, &["produce", "u"], lines(1..=901).as_bytes());
     ok(&node, &["group", "kick", "g", "a", "-y"], b"");
     let said = BufReader::new(reader.child.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
-    assert!(said.contains("made again"), "{said}");
+    assert!(said.contains("recreated"), "{said}");
     ok(&node, &["produce", "t"], b"901\n");
     reader.expect("901\n");
     let (code, rest, _) = reader.ended();

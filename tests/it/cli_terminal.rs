@@ -22,9 +22,9 @@ fn klog(node: &Node, words: &str) -> Terminal {
 fn nothing_is_destroyed_but_by_a_yes() {
     let node = Node::start();
     ok(&node, &["topic", "create", "orders"], b"");
-    for (answer, code, said) in [("\n", 1, "nothing was done"), ("n\n", 1, "nothing was done"), ("y\n", 0, "orders  deleted")] {
+    for (answer, code, said) in [("\n", 1, "nothing was changed"), ("n\n", 1, "nothing was changed"), ("y\n", 0, "orders  deleted")] {
         let mut asking = klog(&node, "topic delete orders");
-        asking.shows("Delete orders with all records? [y/N]");
+        asking.shows("Delete orders and all records? [y/N]");
         asking.press(answer);
         asking.shows(said);
         assert_eq!(asking.ended(), Some(code), "{answer:?}");
@@ -62,9 +62,9 @@ fn a_group_that_is_watched_tells_why_it_is_not_shown() {
 fn a_password_is_not_shown() {
     let node = Node::start();
     let mut asking = klog(&node, "user create alice --mechanism SCRAM-SHA-256");
-    asking.shows("New password of alice:");
+    asking.shows("New password for alice:");
     asking.press("secret\n");
-    asking.shows("Once more:");
+    asking.shows("Retype password:");
     asking.press("secret\n");
     asking.shows("alice  SCRAM-SHA-256  4096");
     assert!(!asking.text().contains("secret"), "{}", asking.text());
@@ -77,7 +77,7 @@ fn a_question_for_a_password_that_is_broken_off_leaves_the_terminal_as_it_was() 
     let node = Node::start();
     for typed in ["\x03", "secr\x03", "secr\x1aet\n"] {
         let mut asking = klog(&node, "user create alice");
-        asking.shows("New password of alice:");
+        asking.shows("New password for alice:");
         asking.press(typed);
         assert_ne!(asking.ended(), Some(0));
     }
@@ -85,7 +85,7 @@ fn a_question_for_a_password_that_is_broken_off_leaves_the_terminal_as_it_was() 
     let mut by_name = Command::new(env!("CARGO_BIN_EXE_klog"));
     by_name.args(["user", "create", "alice", "-b", &format!("localhost:{}", node.port())]);
     let asking = Terminal::start(by_name);
-    asking.shows("New password of alice:");
+    asking.shows("New password for alice:");
     asking.signal(Signal::SIGTERM);
     assert_eq!(asking.ended(), None, "the signal ends it");
     check(&node, &["user", "list", "--no-headers"], "");
@@ -198,7 +198,7 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
         asking.shows("[y/N]");
         meanwhile.iter().for_each(|words| klog(words));
         asking.press("y\n");
-        asking.shows("was open");
+        asking.shows("after the confirmation prompt");
         assert_eq!(asking.ended(), Some(1), "{asks}");
     }
     assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
@@ -214,9 +214,9 @@ fn an_answer_does_not_hold_for_what_has_changed_since_the_question() {
 fn a_line_that_the_terminal_has_cut_is_not_stored() {
     let node = Node::start();
     let mut typing = klog(&node, "produce t");
-    typing.shows("^D ends");
+    typing.shows("Ctrl-D to finish");
     let whole = "b".repeat(4094);
-    for (line, answer) in [("a".repeat(6000), "record 1: a terminal cuts lines"), (format!("{whole}\n\x04"), "1 record")] {
+    for (line, answer) in [("a".repeat(6000), "record 1: the terminal truncates lines"), (format!("{whole}\n\x04"), "1 record")] {
         typing.press(&format!("{line}\n"));
         typing.showed(answer);
     }
@@ -282,7 +282,10 @@ fn a_cluster_that_cannot_be_shown_any_more_is_still_taken_down() {
     nix::fcntl::fcntl(&pty.master, nix::fcntl::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC)).unwrap();
     let mut command = place.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
     let mut up = command.stdout(pty.slave).stderr(Stdio::piped()).spawn().unwrap();
-    let mut pictures = BufReader::new(up.stderr.take().unwrap()).lines().map(Result::unwrap).filter(|line| line.contains("^C takes"));
+    let mut pictures = BufReader::new(up.stderr.take().unwrap())
+        .lines()
+        .map(Result::unwrap)
+        .filter(|line| line.contains("press Ctrl-C to stop the cluster"));
     pictures.nth(1).unwrap();
     drop(pty.master);
     pictures.nth(2).unwrap();

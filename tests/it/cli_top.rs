@@ -48,9 +48,11 @@ fn without_a_terminal_it_is_one_look() {
     assert_eq!(shown["problems"], serde_json::json!(["topic 'ord' does not exist"]));
     let all: Value = serde_json::from_slice(&look(&["--json", "-t", "__cons.*|ord.*", "-r", "-i"])).unwrap();
     assert_eq!(all["topics"].as_array().unwrap().len(), 2, "{all}");
-    for (arguments, status, told) in
-        [(&["--interval", "1ms"][..], 2, "--interval"), (&["-t", "(", "-r"], 2, "not a regular expression"), (&["--interval", "x"], 2, "x")]
-    {
+    for (arguments, status, told) in [
+        (&["--interval", "1ms"][..], 2, "--interval"),
+        (&["-t", "(", "-r"], 2, "invalid regular expression"),
+        (&["--interval", "x"], 2, "x"),
+    ] {
         let output = klog(&node, &[&["top"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.code() == Some(status) && stderr.contains(told), "{arguments:?}: {stderr}");
@@ -73,7 +75,7 @@ fn a_terminal_shows_rates_and_is_given_back() {
     ok(&node, &["produce", "orders"], lines(1..=1000).as_bytes());
     live.shows("orders  1           1/1      1000     0");
     live.press("k");
-    live.shows("only nodes of a local cluster can be acted on");
+    live.shows("node actions require a local cluster");
     live.press("q");
     live.ends();
 
@@ -137,17 +139,17 @@ fn keys_act_on_nodes_of_a_local_cluster() {
         nodes.iter().map(|node| node["state"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
     live.press("k");
-    live.shows("no node is chosen");
+    live.shows("no node selected");
     live.press("3i");
-    live.shows("node 3 is cut off from the others");
+    live.shows("node 3 was isolated from the other nodes");
     live.shows("running (cut off from 1,2");
     live.press("h");
-    live.shows("nothing is wrong between the nodes");
+    live.shows("all network faults were removed");
     live.press("2p");
-    live.shows("node 2 stands still");
+    live.shows("node 2 was paused");
     assert_eq!(states(), ["running", "paused", "running"]);
     live.press("r");
-    live.shows("node 2 goes on");
+    live.shows("node 2 was resumed");
     live.press("k");
     live.shows("node 2 was killed");
     live.shows("killed");
@@ -179,7 +181,7 @@ fn failover_is_measured_and_nothing_is_lost() {
     assert!(2 < measured["paused_ms_max"].as_u64().unwrap(), "{measured}");
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "the cluster went away");
     let large = place.command(&["bench", "failover", "--size", "2000000", "--rate", "5"]).env("TMPDIR", &temporary).output().unwrap();
-    assert!(String::from_utf8_lossy(&large.stderr).contains("no record is taken"), "{large:?}");
+    assert!(String::from_utf8_lossy(&large.stderr).contains("no record was acknowledged"), "{large:?}");
     place.words("profile set other -b h:1").good();
     for other in ["-b h:1", "--profile other"] {
         place.words(&format!("bench failover --rounds 1 {other}")).bad(2, &["only nodes of a local cluster"]);

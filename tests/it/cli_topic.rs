@@ -29,7 +29,7 @@ fn topics_become_what_a_file_says() {
     assert_eq!(apply(&node, &file, text, &[]), (Some(0), created("done"), String::new()));
     let (code, stdout, stderr) = apply(&node, &file, text, &[]);
     assert_eq!((code, stdout.as_str()), (Some(0), head), "nothing differs any more");
-    assert!(stderr.contains("everything is as"), "{stderr}");
+    assert!(stderr.contains("topics already match"), "{stderr}");
 
     // More partitions and another setting; what is not named is left alone.
     ok(&node, &["topic", "create", "extra"], b"");
@@ -39,7 +39,7 @@ fn topics_become_what_a_file_says() {
     assert_eq!(apply(&node, &file, text, &[]), (Some(0), format!("{head}{changed}"), String::new()));
     // With --prune it is not, but never without an answer.
     let (code, _, stderr) = apply(&node, &file, text, &["--prune"]);
-    assert!(code == Some(1) && stderr.contains("Delete extra with all records?"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("Delete extra and all records?"), "{stderr}");
     let pruned = "b\tunset retention.ms\t7\t-\tdone\nextra\tdelete\t-\t-\tdone\n";
     assert_eq!(apply(&node, &file, text, &["--prune", "-y"]), (Some(0), format!("{head}{pruned}"), String::new()));
     check(&node, &["topic", "list", "--no-headers"], "a\t3\t1\t0\t0 B\nb\t1\t1\t0\t0 B\n");
@@ -54,7 +54,7 @@ fn a_setting_that_is_pruned_may_have_kept_records() {
     place.words("topic create short -c retention.ms=3600000").good();
     let file = place.path("topics.yaml");
     std::fs::write(&file, "topics: {ever: {}, keyed: {}, short: {}}\n").unwrap();
-    place.klog(&["topic", "apply", "--prune", "-f", file.to_str().unwrap()]).bad(1, &["Keep fewer records of ever,keyed, also"]);
+    place.klog(&["topic", "apply", "--prune", "-f", file.to_str().unwrap()]).bad(1, &["Reduce retention of ever,keyed, which"]);
     let planned = place.words("topic config unset short retention.ms --dry-run").good();
     assert!(planned.stdout.contains("\t7200000") && !planned.stderr.contains("might delete"), "{}{}", planned.stdout, planned.stderr);
 }
@@ -67,7 +67,7 @@ fn compaction_comes_sooner_only_after_asking() {
     assert!(copied.stderr.contains("preallocate has no effect"), "{copied:?}");
     let (file, sooner) = (place.path("topics.yaml"), "{configs: {min.compaction.lag.ms: 5}}");
     std::fs::write(&file, format!("topics: {{keyed: {sooner}, plain: {sooner}}}\n")).unwrap();
-    place.klog(&["topic", "apply", "-f", file.to_str().unwrap()]).bad(1, &["Keep fewer records of keyed, also"]);
+    place.klog(&["topic", "apply", "-f", file.to_str().unwrap()]).bad(1, &["Reduce retention of keyed, which"]);
 }
 
 #[test]
@@ -80,8 +80,8 @@ fn fewer_replicas_are_applied_only_after_asking() {
         place.klog(&[&["topic", "apply", "-f", file.to_str().unwrap()], more].concat())
     };
     apply(2, &[]).good();
-    apply(1, &[]).bad(1, &["Keep fewer replicas of t?"]);
-    assert!(apply(1, &["--dry-run"]).good().stderr.contains("it would be asked: Keep fewer replicas of t?"));
+    apply(1, &[]).bad(1, &["Reduce the replication factor of t?"]);
+    assert!(apply(1, &["--dry-run"]).good().stderr.contains("a real run would prompt: Reduce the replication factor of t?"));
     assert!(apply(1, &["-y"]).good().stdout.contains("t\treplicas\t2\t1\t"));
     assert!(apply(2, &[]).good().stdout.contains("t\treplicas\t1\t2\t"));
 }
@@ -96,7 +96,7 @@ fn what_cannot_be_applied_is_told_and_the_rest_is_done() {
     let (code, stdout, stderr) = apply(&node, &file, text, &[]);
     assert_eq!(code, Some(1));
     assert_eq!(stdout, "TOPIC\tWHAT\tFROM\tTO\tRESULT\nd\tcreate\t-\t-\tdone\n");
-    for told in ["no topic can shrink to 2", "no.such.setting", "topic 'c'"] {
+    for told in ["cannot shrink from 3 partitions to 2", "no.such.setting", "topic 'c'"] {
         assert!(stderr.contains(told), "{told}: {stderr}");
     }
     let (code, stdout, stderr) = apply(&node, &file, "topics:\n  a:\n    partition: 2\n", &["--json"]);
@@ -141,7 +141,7 @@ fn a_copy_has_every_byte() {
     // What is said of a topic that is made counts for nothing where there is one, unless the run before made it.
     for flag in [["-p", "3"], ["-r", "1"], ["-c", "retention.ms=1"]] {
         let output = klog(&node, &[&["topic", "copy", "a", "b", "--append"][..], &flag].concat(), b"");
-        assert!(output.status.code() == Some(2) && String::from_utf8_lossy(&output.stderr).contains("exists already"), "{output:?}");
+        assert!(output.status.code() == Some(2) && String::from_utf8_lossy(&output.stderr).contains("already exists"), "{output:?}");
         ok(&node, &[&["topic", "copy", "a", "d", "--txn", "t"][..], &flag].concat(), b"");
     }
 }
@@ -202,12 +202,12 @@ fn replicas_are_planned_before_they_move() {
         "a\t1\t1\t1\tas it is\na\t0\t1\t2,1\twould move\n",
     );
     for (arguments, status, told) in [
-        (&["a", "-r", "2"][..], 1, "cannot have 2 replicas on 1 brokers"),
-        (&["a", "--on", "7"], 1, "no live broker 7"),
-        (&["a", "-r", "0"], 2, "at least one"),
-        (&["a", "-r", "1", "--cancel"], 2, "exclude each other"),
+        (&["a", "-r", "2"][..], 1, "replication factor 2 exceeds the broker count of 1"),
+        (&["a", "--on", "7"], 1, "broker 7 is not available"),
+        (&["a", "-r", "0"], 2, "expected at least 1"),
+        (&["a", "-r", "1", "--cancel"], 2, "mutually exclusive"),
         (&["a", "--assign", "1"], 2, "1 lists for 2 partitions"),
-        (&["-r", "1"], 2, "no topic was given"),
+        (&["-r", "1"], 2, "no topic specified"),
         (&["nothing", "-r", "1"], 1, "does not exist"),
     ] {
         let output = klog(&node, &[&["topic", "replicas"], arguments].concat(), b"");
@@ -234,7 +234,7 @@ fn settings_of_brokers() {
     ok(&node, &["config", "unset", "log.retention.ms"], b"");
     check(&node, get, "1\tlog.retention.ms\t-\tdefault\n");
     for (arguments, told) in [
-        (&["get", "no.such"][..], "no setting 'no.such'"),
+        (&["get", "no.such"][..], "unknown broker config 'no.such'"),
         (&["set", "no.such=1"], "no.such"),
         (&["set", "log.retention.ms=soon"], "log.retention.ms"),
         (&["get", "log.retention.ms", "--broker", "9"], "9"),
@@ -269,8 +269,8 @@ fn profiles_name_brokers_and_properties() {
     for (arguments, status, told) in [
         (&["set", "new"][..], 2, "needs brokers"),
         (&["set", "new", "-b", "x:1", "-X", "no.such=1"], 2, "no.such"),
-        (&["use", "nothing"], 1, "there are: dev, gone"),
-        (&["delete", "nothing"], 1, "no profile 'nothing'"),
+        (&["use", "nothing"], 1, "available profiles: dev, gone"),
+        (&["delete", "nothing"], 1, "profile 'nothing' does not exist"),
         (&["unset", "dev", "acks"], 1, "no property 'acks'"),
     ] {
         let (code, stdout, stderr) = run(&[&["profile"], arguments].concat());
@@ -304,10 +304,10 @@ fn lines_that_are_there_can_be_measured() {
     check(&node, &["consume", "kept", "-e"], &lines(1..=10));
     for (arguments, status, told) in [
         (&["produce", "-t", "nothing"][..], 1, "does not exist"),
-        (&["produce", "-c", "0"], 2, "nothing to measure"),
-        (&["produce", "-t", "kept", "-p", "3"], 2, "--partitions is for a topic that is made"),
-        (&["consume", "-t", "kept", "--size", "5"], 2, "--size is for a topic that is made"),
-        (&["latency", "--rate", "0"], 2, "--rate 0"),
+        (&["produce", "-c", "0"], 2, "-c must be at least 1"),
+        (&["produce", "-t", "kept", "-p", "3"], 2, "cannot use --partitions with -t"),
+        (&["consume", "-t", "kept", "--size", "5"], 2, "cannot use --size with -t"),
+        (&["latency", "--rate", "0"], 2, "--rate must be at least 1"),
         (&["produce", "--acks", "1", "-X", "enable.idempotence=true"], 2, "true needs acks=all"),
         (&["produce", "--size", "2000000", "-c", "1"], 1, "max.message.bytes"),
         (&["produce", "-t", "small", "--size", "2000", "-c", "1000000000"], 1, "max.message.bytes"),
@@ -343,7 +343,7 @@ fn the_topic_of_groups_gets_no_more_partitions() {
     ok(&node, &["produce", "t"], b"1\n");
     check(&node, &["consume", "t", "-g", "g", "-e"], "1\n");
     let grown = klog(&node, &["topic", "grow", "__consumer_offsets", "+1"], b"");
-    assert!(String::from_utf8_lossy(&grown.stderr).contains("keeps its number of partitions"), "{grown:?}");
+    assert!(String::from_utf8_lossy(&grown.stderr).contains("Cannot add partitions to internal topic"), "{grown:?}");
     check(&node, &["group", "export", "g"], "t,0,1\n");
 }
 
@@ -368,9 +368,9 @@ fn what_a_file_says_is_the_topics_own() {
     ok(&node, &["topic", "create", "t"], b"");
     let text = "topics:\n  t:\n    configs: {retention.ms: 604800000, cleanup.policy: 'compact, delete'}\n";
     assert!(apply(&node, &file, text, &["-y"]).1.contains("set retention.ms"), "it is the default, which may change");
-    assert!(apply(&node, &file, text, &[]).2.contains("everything is as"));
+    assert!(apply(&node, &file, text, &[]).2.contains("topics already match"));
     let (code, _, stderr) = apply(&node, &file, "topics:\n  renamed: {replicas: 9}\n", &["--prune", "-y"]);
-    assert!(code == Some(1) && stderr.contains("topic 't' stays"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("topic 't' was not deleted"), "{stderr}");
     check(&node, &["topic", "list", "--names", "--no-headers"], "t\n");
 }
 
@@ -380,9 +380,9 @@ fn a_dry_run_promises_nothing_that_cannot_be() {
     ok(&node, &["topic", "create", "big", "-c", "cleanup.policy=compact"], b"");
     ok(&node, &["group", "reset", "g", "-t", "big", "--to", "0", "-y"], b"");
     for (words, code, said) in [
-        ("trim __consumer_offsets -o end", 1, "their own"),
+        ("trim __consumer_offsets -o end", 1, "cannot trim internal topic"),
         ("trim big -o end", 1, "cleanup.policy=compact"),
-        ("delete -r b)|(z", 2, "not a regular expression"),
+        ("delete -r b)|(z", 2, "invalid regular expression"),
     ] {
         let output = klog(&node, &format!("topic {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
         assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
@@ -405,7 +405,7 @@ fn a_move_that_waits_for_a_node_is_shown_and_can_be_taken_back() {
     let place = Place::with_nodes(3);
     place.words("topic create t --assign 1").good();
     place.cluster("stop 3").good();
-    place.words("topic replicas t --assign 1:3 -y --timeout 1s").bad(1, &["broker 3 is not in sync after 1 s", "--cancel"]);
+    place.words("topic replicas t --assign 1:3 -y --timeout 1s").bad(1, &["broker 3 has not joined the ISR after 1 s", "--cancel"]);
     assert_eq!(place.words("topic replicas --no-headers").good().stdout, "t\t0\t1\t1,3\tmoving\n");
     assert_eq!(place.words("topic replicas t --cancel -y --no-headers").good().stdout, "t\t0\t1,3\t1\ttaken back\n");
     assert_eq!(place.words("topic replicas --no-headers").good().stdout, "");
@@ -441,19 +441,19 @@ fn what_is_made_like_a_partition_that_moves_has_the_replicas_that_it_will_have()
 #[test]
 fn a_setting_of_all_brokers_says_whom_it_does_not_reach_and_what_it_costs() {
     let place = Place::with_nodes(2);
-    let costs = |words: &str| place.words(&format!("config {words}")).good().stderr.contains("may then delete records");
+    let costs = |words: &str| place.words(&format!("config {words}")).good().stderr.contains("may delete existing records");
     assert!(!costs("set log.retention.ms=-1 --dry-run") && costs("set log.retention.ms=3000 --broker 2"));
     until("it is known", LONG, || place.words("config get --broker 2").good().stdout.contains("3000").then_some(()));
     let unset = place.words("config unset log.retention.ms").good();
     assert!(
-        unset.stdout.contains("was not set") && unset.stderr.contains("broker 2 keeps its own log.retention.ms=3000"),
+        unset.stdout.contains("was not set") && unset.stderr.contains("broker 2 overrides this with log.retention.ms=3000"),
         "{}",
         unset.stderr
     );
     assert!(!costs("set log.retention.ms=-1"));
     until("it is known", LONG, || place.words("config get --broker 1").good().stdout.contains("-1").then_some(()));
     assert!(costs("unset log.retention.ms") && !costs("unset log.retention.ms --broker 2"));
-    assert!(place.words("config describe log.retention.ms").good().stderr.contains("these are broker 1's"));
+    assert!(place.words("config describe log.retention.ms").good().stderr.contains("showing broker 1;"));
     // It would be shown, and clients would go on in clear.
     place.words("config set listener.security.protocol.map=PLAINTEXT:SSL").bad(1, &["Cannot update"]);
     place.words("quota set producer_byte_rate=1 --client-id *").bad(2, &["--client-defaults"]);

@@ -84,14 +84,14 @@ fn an_input_is_seen_whole_or_not_at_all() {
     ok(&node, &["topic", "create", "whole"], b"");
     assert_eq!(ok(&node, &["produce", "whole", "--txn", "w", "--report", "%i@%o\\n"], lines(1..=3).as_bytes()), b"1@0\n2@1\n3@2\n");
     let output = klog(&node, &["produce", "whole", "--txn", "w", "-J", "--report", "%i@%o\\n"], BROKEN);
-    fails(&output, 1, &["record 3: ", "transaction 'w' was aborted: nothing of it is visible"]);
+    fails(&output, 1, &["record 3: ", "transaction 'w' was aborted: read_committed consumers see none of its records"]);
     assert_eq!(output.stdout, b"", "where records are that nobody sees");
     ok(&node, &["produce", "whole", "--txn", "w"], b"4\n");
     until_committed(&node, "whole", &lines(1..=4));
     for (arguments, said) in [
-        (&["--txn-every", "3"][..], "--txn ID gives it"),
-        (&["--txn", "w", "--txn-every", "0"], "would commit nothing"),
-        (&["--txn", "w", "--failed", "f"], "stored whole or not at all"),
+        (&["--txn-every", "3"][..], "set one with --txn ID"),
+        (&["--txn", "w", "--txn-every", "0"], "--txn-every must be at least 1"),
+        (&["--txn", "w", "--failed", "f"], "all of its records or none"),
         (&["--txn", "w", "--acks", "1"], "--acks all"),
     ] {
         fails(&klog(&node, &[&["produce", "whole"], arguments].concat(), b""), 2, &[said]);
@@ -106,7 +106,7 @@ fn every_so_many_records_are_a_transaction() {
     let told: Value = serde_json::from_slice(&told).unwrap();
     assert_eq!((&told["records"], &told["transactions"]), (&7.into(), &3.into()), "{told}");
     let output = klog(&node, &["produce", "every", "--txn", "e", "--txn-every", "1", "-J"], BROKEN);
-    fails(&output, 1, &["had nothing open", "committed before it: 2 records, 2 transactions"]);
+    fails(&output, 1, &["was not open", "committed earlier: 2 records, 2 transactions"]);
     let stored = format!("{}x\ny\n", lines(1..=7));
     until_committed(&node, "every", &stored);
     // A full one does not wait for the record behind it, which may never come; a signal takes back nothing then.
@@ -129,7 +129,7 @@ fn latency_is_measured_beside_a_transaction_that_is_open() {
     let node = Node::start();
     ok(&node, &["topic", "create", "busy"], b"");
     let (child, stdin) = writer(&node, "busy", "b");
-    assert!(text(&node, &["bench", "latency", "-t", "busy", "-c", "5"]).starts_with("5 records passed through"));
+    assert!(text(&node, &["bench", "latency", "-t", "busy", "-c", "5"]).starts_with("5 records delivered"));
     drop(stdin);
     assert_eq!(ended(child).0, Some(0));
 }
@@ -163,7 +163,7 @@ fn a_transaction_that_has_failed_does_not_wait_for_more_input() {
 
 #[test]
 fn the_next_topic_of_its_name_gets_the_next_transaction_and_not_the_rest_of_one() {
-    for (every, code, said) in [("2", 1, "made again"), ("1", 0, "committed in 2 transactions")] {
+    for (every, code, said) in [("2", 1, "recreated"), ("1", 0, "committed in 2 transactions")] {
         let node = Node::start();
         ok(&node, &["topic", "create", "t"], b"");
         let (child, mut stdin) = writer_of(&node, &["t", "--txn", "r", "--txn-every", every, "-J"]);
@@ -209,7 +209,7 @@ fn a_signal_takes_back_what_was_written() {
     let (code, stderr) = ended(child);
     drop(stdin);
     assert_eq!(code, Some(1), "{stderr}");
-    assert!(stderr.contains("a signal came before the end of the input; transaction 's' was aborted"), "{stderr}");
+    assert!(stderr.contains("interrupted before the end of the input; transaction 's' was aborted"), "{stderr}");
     until_committed(&node, "signal", "before\nbehind\n");
     let shown = text(&node, &["consume", "signal", "-e", "--control", "-f", "%k=%s|"]);
     assert!(shown.starts_with("=before|=behind|") && shown.contains(r#""marker":"abort""#), "{shown}");
@@ -248,7 +248,7 @@ fn who_takes_the_id_ends_what_was_left_open() {
     drop(stdin);
     let (code, stderr) = ended(fenced);
     assert_eq!(code, Some(1), "{stderr}");
-    assert!(stderr.contains("'l' is fenced") && stderr.contains("nothing of it is visible"), "{stderr}");
+    assert!(stderr.contains("'l' is fenced") && stderr.contains("read_committed consumers see none of its records"), "{stderr}");
     until_committed(&node, "left", "c\nd\n");
 }
 
@@ -257,7 +257,7 @@ fn open_transactions_are_aborted_by_their_ids() {
     let node = Node::start();
     ok(&node, &["topic", "create", "open"], b"");
     let (child, stdin) = writer(&node, "open", "o");
-    fails(&klog(&node, &["txn", "abort", "o"], b""), 1, &["There is no terminal to ask on"]);
+    fails(&klog(&node, &["txn", "abort", "o"], b""), 1, &["Cannot prompt without a terminal"]);
     assert!(text(&node, &["txn", "abort", "o", "--dry-run"]).contains("would be aborted"));
     let output = klog(&node, &["txn", "abort", "o", "nobody", "-y"], b"");
     fails(&output, 1, &["transactional id 'nobody'", "klog txn list"]);
@@ -269,7 +269,7 @@ fn open_transactions_are_aborted_by_their_ids() {
     assert!(text(&node, &["txn", "abort", "o", "-y"]).contains("nothing was open"));
     fails(&klog(&node, &["txn", "abort", "-t", "open", "-p", "0", "-o", "0", "-y"], b""), 1, &["no open transaction begins at offset 0"]);
     fails(&klog(&node, &["txn", "abort"], b""), 2, &["klog txn hanging"]);
-    fails(&klog(&node, &["txn", "list", "nobody"], b""), 1, &["no transactional id is 'nobody'"]);
+    fails(&klog(&node, &["txn", "list", "nobody"], b""), 1, &["no transactional id matches 'nobody'"]);
 }
 
 #[test]
@@ -284,7 +284,7 @@ fn what_is_committed_during_the_question_is_not_called_aborted() {
     drop(stdin);
     assert_eq!(ended(child).0, Some(0));
     asking.press("y\n");
-    asking.shows("ended meanwhile");
+    asking.shows("already ended");
     assert_eq!(asking.ended(), Some(1));
 }
 
@@ -335,7 +335,7 @@ fn what_ends_while_coordinators_are_asked_does_not_hang() {
     let watched = Watched::start();
     ok(&watched.node, &["topic", "create", "open"], b"");
     for (verb, status, said) in
-        [("hanging open --longer-than 0s", 0, "no transaction hangs"), ("abort -t open -p 0 -o 3 -y", 1, "has ended meanwhile")]
+        [("hanging open --longer-than 0s", 0, "no hanging transactions"), ("abort -t open -p 0 -o 3 -y", 1, "has already ended")]
     {
         let (child, stdin) = writer(&watched.node, "open", "o");
         let committed = all(&watched.node, "open");
@@ -360,7 +360,7 @@ fn a_commit_that_stays_undecided_tells_what_was_committed_before() {
         (!is_first.swap(false, Ordering::Relaxed)).then_some(absent)
     });
     let arguments = ["produce", "t", "--txn", "x", "--txn-every", "2", "-X", "default.api.timeout.ms=3000"];
-    fails(&klog(&watched.node, &arguments, b"a\nb\nc\n"), 1, &["committed before it: 2 records, 1 transaction"]);
+    fails(&klog(&watched.node, &arguments, b"a\nb\nc\n"), 1, &["committed earlier: 2 records, 1 transaction"]);
 }
 
 /// Writes a transaction's record to partition 0 that the coordinator never hears of, as clients did that sent too late.
@@ -411,7 +411,7 @@ fn a_copy_says_what_an_open_transaction_holds_back() {
     let node = Node::start();
     ok(&node, &["produce", "open"], b"first\n");
     let (child, stdin) = writer(&node, "open", "o");
-    fails(&klog(&node, &["topic", "copy", "open", "copy"], b""), 0, &["open-0 is copied up to offset 1 of 3"]);
+    fails(&klog(&node, &["topic", "copy", "open", "copy"], b""), 0, &["open-0 is copied only up to offset 1 of 3"]);
     fails(&klog(&node, &["mirror", node.address(), Node::start().address(), "-t", "open"], b""), 0, &["up to offset 1 of 3"]);
     drop(stdin);
     assert_eq!(ended(child).0, Some(0));
@@ -432,10 +432,10 @@ fn a_copy_in_transactions_goes_on_where_it_was() {
     check(&node, &["group", "export", "copier"], "source,0,15\n");
     // Another id has copied nothing yet, nor has this one to another target; and a target that was made anew has nothing of before.
     ok(&node, &["topic", "create", "another"], b"");
-    fails(&klog(&node, &["topic", "copy", "source", "another", "--txn", "copier"], b""), 1, &["'another' exists already"]);
+    fails(&klog(&node, &["topic", "copy", "source", "another", "--txn", "copier"], b""), 1, &["existing topic 'another'"]);
     let output = klog(&node, &["topic", "copy", "source", "target", "--txn", "other"], b"");
-    fails(&output, 1, &["'target' exists already", "forgot it (offsets.retention.minutes)"]);
-    fails(&klog(&node, &["topic", "copy", "source", "another", "--txn", "other", "--append"], b""), 0, &["all of source is copied"]);
+    fails(&output, 1, &["'target' already exists", "its offsets expired (offsets.retention.minutes)"]);
+    fails(&klog(&node, &["topic", "copy", "source", "another", "--txn", "other", "--append"], b""), 0, &["copying all of source"]);
     ok(&node, &["topic", "delete", "target", "-y"], b"");
     assert_eq!(copy(&["--txn", "copier"])["records"], 15);
 }
@@ -447,7 +447,7 @@ fn a_copy_does_not_go_on_in_a_target_that_was_made_again() {
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
     ok(&node, &["topic", "delete", "b", "-y"], b"");
     ok(&node, &["topic", "create", "b"], b"");
-    fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b""), 1, &["exists already", "--append"]);
+    fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b""), 1, &["already exists", "--append"]);
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b"");
     until_committed(&node, "b", &lines(1..=3));
 }
@@ -457,8 +457,12 @@ fn one_id_does_not_copy_to_two_targets_by_turns() {
     let node = Node::start();
     ok(&node, &["produce", "a"], b"1\n");
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
-    fails(&klog(&node, &["topic", "copy", "a", "c", "--txn", "id"], b""), 0, &["has copied a to b so far"]);
-    fails(&klog(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b""), 1, &["copies a to c", "an id of its own"]);
+    fails(&klog(&node, &["topic", "copy", "a", "c", "--txn", "id"], b""), 0, &["tracked the copy of a to b"]);
+    fails(
+        &klog(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b""),
+        1,
+        &["tracks the copy of a to c", "its own transactional id"],
+    );
     until_committed(&node, "b", "1\n");
 }
 
@@ -467,7 +471,9 @@ fn a_copy_says_where_keys_part_because_its_source_has_grown() {
     let node = Node::start();
     ok(&node, &["topic", "create", "a", "-p", "2"], b"");
     ok(&node, &["produce", "a", "-p", "0", "-k", "key"], b"1\n");
-    let warns = || String::from_utf8(klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"").stderr).unwrap().contains("a has grown");
+    let warns = || {
+        String::from_utf8(klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"").stderr).unwrap().contains("a has gained partitions")
+    };
     assert_eq!([warns(), warns()], [false, false]);
     ok(&node, &["topic", "grow", "a", "+1"], b"");
     assert!(warns());
@@ -502,7 +508,7 @@ fn a_position_that_is_committed_late_is_none_in_the_next_source_of_its_name() {
     // It may notice, or be at its end before.
     klog(node, &copy, b"");
     ok(node, &["produce", "a"], b"1\n2\n3\n");
-    fails(&klog(node, &copy, b""), 1, &["exists already", "--append"]);
+    fails(&klog(node, &copy, b""), 1, &["already exists", "--append"]);
     ok(node, &[&copy[..], &["--append"]].concat(), b"");
     check(node, &["consume", "b", "-e"], "x\ny\n1\n2\n3\n");
 }
@@ -513,7 +519,7 @@ fn an_id_is_one_word_of_the_command_that_a_hint_suggests() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t"], b"");
     let (child, input) = writer(&node, "t", "a $(b)");
-    fails(&klog(&node, &["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], b""), 1, &[" 'a $(b)' ends it"]);
+    fails(&klog(&node, &["txn", "abort", "-t", "t", "-p", "0", "-o", "0", "-y"], b""), 1, &[" 'a $(b)'\n"]);
     drop(input);
     assert_eq!(ended(child).0, Some(0));
 }
@@ -548,7 +554,7 @@ fn places_behind_an_open_transaction_are_where_they_are() {
         fails(
             &klog(&node, &["consume", "t", "-o", range, "-e"], b""),
             0,
-            &["t-0 is read up to offset 0 of 4: a transaction is open there"],
+            &["t-0 is read only up to offset 0 of 4 because of an open transaction"],
         );
     }
     drop(stdin);
@@ -584,7 +590,7 @@ fn a_copy_into_a_slow_target_commits_as_it_goes() {
     let node = Node::start_with(&["--set", "quota.window.num=2"]);
     ok(&node, &["topic", "create", "t"], b"");
     ok(&node, &["bench", "produce", "-t", "t", "-c", "400", "--size", "100000"], b"");
-    fails(&klog(&node, &["topic", "copy", "t", "u", "-X", "acks=0"], b""), 2, &["without acks"]);
+    fails(&klog(&node, &["topic", "copy", "t", "u", "-X", "acks=0"], b""), 2, &["cannot copy with acks=0"]);
     ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=400000"], b"");
     let mut copy = copying(&node, &[]);
     until("some of it is committed", LONG, || (!klog(&node, &["consume", "u", "-e", "-c", "1"], b"").stdout.is_empty()).then_some(()));
@@ -602,6 +608,6 @@ fn a_signal_aborts_a_copy_whose_target_takes_nothing() {
         refused.recv_timeout(LONG).unwrap();
         kill(Pid::from_raw(copy.id().cast_signed()), Signal::SIGTERM).unwrap();
         let (code, stderr) = ended(copy);
-        assert!(code == Some(1) && stderr.contains("a signal came, and the target is slow"), "{stderr}");
+        assert!(code == Some(1) && stderr.contains("interrupted while waiting for the target"), "{stderr}");
     }
 }

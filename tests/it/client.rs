@@ -447,7 +447,7 @@ async fn a_silent_broker_is_passed_over() {
     config.set("socket.connection.setup.timeout.ms", "200").unwrap();
     let error = tokio::time::timeout(LONG, Client::connect(config)).await.unwrap().unwrap_err();
     assert!(matches!(&error, ClientError::NoBroker { tried } if tried.len() == 1), "{error}");
-    assert!(error.to_string().contains("no answer within 200 ms"), "{error}");
+    assert!(error.to_string().contains("no response within 200 ms"), "{error}");
     assert!(began.elapsed() < LONG / 2);
     assert_eq!(ClientConfig::new("h").connect_timeout, Duration::from_secs(4));
 }

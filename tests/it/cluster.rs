@@ -254,5 +254,5 @@ fn a_node_that_dies_meanwhile_fails_the_run() {
     drop(run.child.stdin.take());
     let (code, text) = run.end();
     assert_eq!(code, Some(1));
-    assert!(text.contains("node 1 died while the command ran"), "{text}");
+    assert!(text.contains("node 1 died while the command was running"), "{text}");
 }

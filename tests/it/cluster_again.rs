@@ -151,11 +151,11 @@ fn the_end_of_a_terminal_takes_a_cluster_down_in_order() {
     }
     let place = Place::new();
     let up = Foreground::start(&place, &[]);
-    up.says("takes it down");
+    up.says("press Ctrl-C to stop the cluster");
     let lock = fs::File::open(place.clusters().join("dev/lock")).unwrap();
     lock.lock().unwrap();
     up.signal(Signal::SIGHUP);
-    up.says("^C again");
+    up.says("Ctrl-C again");
     up.signal(Signal::SIGHUP);
     drop(lock);
     assert_eq!(up.end().0, Some(0));
@@ -223,7 +223,7 @@ fn a_cluster_in_the_foreground_ends_with_its_command_also_where_stdout_takes_not
     let mut up = place.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
     let mut up = up.stdout(fs::File::create("/dev/full").unwrap()).stderr(Stdio::piped()).spawn().unwrap();
     let mut told = BufReader::new(up.stderr.take().unwrap()).lines().map_while(Result::ok);
-    assert!(told.any(|line| line.contains("takes it down")));
+    assert!(told.any(|line| line.contains("press Ctrl-C to stop the cluster")));
     kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGTERM).unwrap();
     up.wait().unwrap();
     assert_eq!(place.nodes(), []);
@@ -250,7 +250,7 @@ fn a_node_that_dies_at_boot_is_no_success_without_a_majority_either() {
     place.cluster("up -d -n 3 --port auto").good();
     place.cluster("down").good();
     spoil(&place, 2);
-    place.ended("start 2").bad(1, &["node 2 died while it started", "its last words", "73"]);
+    place.ended("start 2").bad(1, &["node 2 died during startup", "last log lines", "73"]);
     // One that could boot waits for the others, and cannot answer yet.
     place.ended("start 1").good();
     let states = |status: Value| [0, 1].map(|at| status["nodes"][at]["state"].as_str().unwrap().to_owned());
@@ -263,7 +263,7 @@ fn a_node_that_dies_at_boot_is_no_success_without_a_majority_either() {
 fn in_the_foreground_a_restart_is_no_end() {
     let place = Place::new();
     let up = Foreground::start(&place, &[]);
-    up.says("takes it down");
+    up.says("press Ctrl-C to stop the cluster");
     let node = place.nodes()[0];
     let lock = fs::File::open(place.clusters().join("dev/lock")).unwrap();
     lock.lock().unwrap();
@@ -298,14 +298,14 @@ fn a_restart_that_fails_stops_nobody_for_good() {
     let port = place.status()["nodes"][1]["address"].as_str().unwrap().rsplit(':').next().unwrap().to_owned();
     place.cluster("stop 2").good();
     let taken = TcpListener::bind(format!("127.0.0.1:{port}")).unwrap();
-    place.ended("restart 1 2").bad(1, &[&port, "for clients of node 2"]);
+    place.ended("restart 1 2").bad(1, &[&port, "client listener of node 2"]);
     let after = place.nodes();
     assert!(after.len() == 2 && after.iter().all(|node| before.contains(node)), "the others were left alone: {before:?} {after:?}");
     drop(taken);
     place.cluster("start 2").good();
 
     spoil(&place, 2);
-    place.ended("restart 1 2").bad(1, &["node 2 died while it started", "73"]);
+    place.ended("restart 1 2").bad(1, &["node 2 died during startup", "73"]);
     assert_eq!((place.state_of(1).as_str(), place.state_of(2).as_str()), ("running", "stopped"));
 }
 
@@ -332,7 +332,7 @@ fn up_on_a_running_cluster_does_what_is_asked_or_says_why_not() {
     let file = place.path("cluster.yaml");
     fs::write(&file, "topics: {orders: {partitions: 2}}\nsettings: {num.partitions: 5}\n").unwrap();
     let up = place.ended(&format!("up -d -f {}", file.display())).good();
-    assert!(up.stderr.contains("running already") && up.stderr.contains("klog cluster restart --rolling"), "{up:?}");
+    assert!(up.stderr.contains("already running") && up.stderr.contains("klog cluster restart --rolling"), "{up:?}");
     assert!(place.klog(&["topic", "list", "-q", "--no-headers"]).good().stdout.starts_with("orders\t2"));
     // It is said until it holds.
     assert!(place.cluster("up -d").good().stderr.contains("klog cluster restart --rolling"));
@@ -343,9 +343,9 @@ fn up_on_a_running_cluster_does_what_is_asked_or_says_why_not() {
 
     let port: u16 = place.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().parse().unwrap();
     place.cluster(&format!("up -d --port {port}")).good();
-    place.cluster(&format!("up -d --port {}", port + 1)).bad(1, &["node 1", &port.to_string(), "klog cluster down first"]);
+    place.cluster(&format!("up -d --port {}", port + 1)).bad(1, &["node 1", &port.to_string(), "run 'klog cluster down', then"]);
     fs::write(&file, format!("nodes: [{{id: 1, port: {}}}]\n", port + 1)).unwrap();
-    place.cluster(&format!("up -d -f {}", file.display())).bad(1, &["node 1", &port.to_string(), "klog cluster down first"]);
+    place.cluster(&format!("up -d -f {}", file.display())).bad(1, &["node 1", &port.to_string(), "run 'klog cluster down', then"]);
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn topics_of_a_file_that_cannot_be_had_are_told() {
     assert!(!up("{orders: {partitions: 2, configs: {retention.ms: 5000}}}").good().stderr.contains("orders"));
     let told = up("{orders: {partitions: 3, configs: {retention.ms: 6000}}}").good().stderr;
     assert!(["from 2 to 3", "from 5000 to 6000", "klog topic apply"].iter().all(|words| told.contains(words)), "{told}");
-    up("{wide: {replicas: 2}}").bad(1, &["'wide'", "2 replicas", "1 at most"]);
+    up("{wide: {replicas: 2}}").bad(1, &["'wide'", "replication factor 2", "at most 1"]);
 }
 
 /// Without a majority nobody takes over what they coordinated.
@@ -372,7 +372,7 @@ fn groups_of_nodes_that_are_gone_are_missed() {
     let listed: Value = serde_json::from_str(&place.klog(&["group", "list", "--json"]).good().stdout).unwrap();
     let gone: Vec<String> = (1..=3).filter(|id| listed["groups"][0]["coordinator"] != *id).map(|id| id.to_string()).collect();
     place.cluster(&format!("kill {}", gone.join(" "))).good();
-    let listed = place.klog(&["group", "list", "--names", "--no-headers"]).bad(1, &["the groups that broker", "are not known"]);
+    let listed = place.klog(&["group", "list", "--names", "--no-headers"]).bad(1, &["cannot list the groups coordinated by broker"]);
     assert_eq!(listed.stdout, "g\n");
 }
 
@@ -430,7 +430,7 @@ fn partitions_that_nobody_leads_are_told() {
     place.cluster("kill 2").good();
     until("they are missed", LONG, || (place.status()["offline"] == 2).then_some(()));
     let status = place.cluster("status").good();
-    assert!(status.stderr.contains("3 partitions") && status.stderr.contains("2 of them have no leader"), "{status:?}");
+    assert!(status.stderr.contains("3 partitions") && status.stderr.contains(", 2 offline"), "{status:?}");
 }
 
 #[test]
@@ -444,7 +444,7 @@ fn every_way_to_start_nodes_tells_of_partitions_whose_records_nobody_has() {
     fs::remove_dir_all(place.clusters().join("dev/node-1/t-0")).unwrap();
     for verbs in [&["start 1 2 3"][..], &["restart"], &["stop 2", "start 2"], &["down", "up -d"]] {
         let said = verbs.iter().map(|verb| place.cluster(verb).good().stderr).collect::<String>();
-        assert!(said.contains("nobody is known to have all records of 1 partition"), "{verbs:?}: {said}");
+        assert!(said.contains("no replica is known to have all records of 1 partition"), "{verbs:?}: {said}");
     }
 }
 
@@ -483,7 +483,7 @@ fn without_a_controller_a_question_about_it_is_answered_soon() {
 fn a_command_finds_its_own_programs_and_no_other_cluster() {
     let place = Place::new();
     let script = "ls ${PATH%%:*}; klog cluster up -d --port auto";
-    let run = place.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script]).bad(2, &["inside of klog cluster run"]);
+    let run = place.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script]).bad(2, &["inside 'klog cluster run'"]);
     assert_eq!(run.stdout, "klog\n");
 }
 
@@ -498,7 +498,7 @@ fn what_a_terminal_interrupts_is_the_command_alone() {
     let mut terminal = crate::terminal::Terminal::start(command);
     terminal.shows("waiting");
     terminal.press("\x03");
-    terminal.shows("node 1 died while the command ran");
+    terminal.shows("node 1 died while the command was running");
     terminal.press("\n");
     assert_eq!(terminal.ended(), Some(7));
 }
@@ -531,7 +531,7 @@ fn who_votes_is_known_after_an_add_that_was_interrupted() {
     // On a busy machine it may have been done before it was stopped.
     let said = String::from_utf8(adding.wait_with_output().unwrap().stderr).unwrap();
     assert_eq!(noted_voters_count(&place), voters_count(), "{said}");
-    assert_eq!(said.contains("both nodes vote"), voters_count() == 2, "{said}");
+    assert_eq!(said.contains("both nodes are now voters"), voters_count() == 2, "{said}");
 }
 
 /// A signal may end the look at the topics, and the node stays all the same.
@@ -582,7 +582,7 @@ fn a_node_that_was_paused_twice_takes_clients_again() {
 #[test]
 fn what_is_suggested_is_about_the_cluster_that_was_meant() {
     let place = Place::new();
-    place.cluster("start --name stage 1").bad(1, &["klog cluster up --name stage starts"]);
+    place.cluster("start --name stage 1").bad(1, &["run: klog cluster up --name stage\n"]);
     fs::write(place.path("none.yaml"), "topics: {}").unwrap();
     let apply = format!("topic apply -b 127.0.0.1:1 --prune -f {}", place.path("none.yaml").display());
     place.words(&apply).bad(2, &["klog topic delete -b 127.0.0.1:1 -r"]);
@@ -590,19 +590,19 @@ fn what_is_suggested_is_about_the_cluster_that_was_meant() {
     place.cluster("down").good();
     let file = place.clusters().join("stage/cluster.json");
     fs::write(&file, "").unwrap();
-    place.cluster("up -d stage").bad(1, &["need their settings again"]);
+    place.cluster("up -d stage").bad(1, &["need their configs again"]);
     fs::remove_file(&file).unwrap();
-    assert!(place.cluster("up -d stage --port auto").good().stderr.contains("need their settings again"));
+    assert!(place.cluster("up -d stage --port auto").good().stderr.contains("need their configs again"));
 }
 
 #[test]
 fn dry_runs_warn_and_fail_as_the_real_ones_do() {
     let place = Place::with_nodes(1);
     let said = |words: &str| place.words(&format!("{words} --dry-run")).good().stderr;
-    assert!(said("cluster elect --unclean").contains("acknowledged records may be lost"));
+    assert!(said("cluster elect --unclean").contains("may lose acknowledged records"));
     place.produce("t", "a\n");
     place.words("consume t -e -g g").good();
-    assert!(said("topic delete __consumer_offsets").contains("have committed would go with it"));
+    assert!(said("topic delete __consumer_offsets").contains("would also delete committed offsets"));
     // It has no authorizer.
     place.words("acl add read --user x --topic t --dry-run").bad(1, &[]);
 }
@@ -632,7 +632,7 @@ fn access_rules_keep_no_node_from_starting_and_none_goes_with_what_they_hide() {
     place.klog(&["acl", "add", "read", "--user", "alice", "-t", "*"]).good();
     place.cluster("kill 2").good();
     place.ended("start 2").good();
-    place.ended("decommission 3 -y").bad(1, &["node 3 has replicas of topics that access rules hide"]);
+    place.ended("decommission 3 -y").bad(1, &["node 3 has replicas of topics that ACLs hide"]);
 }
 
 /// A rolling restart goes by the same figures.
@@ -644,7 +644,7 @@ fn access_rules_hide_nothing_from_the_status() {
     place.words("acl add all --user alice -t secret --cluster").good();
     until("it is hidden", LONG, || (!place.words("topic list").good().stdout.contains("secret")).then_some(()));
     assert!(place.cluster("status").good().stdout.contains("controller"));
-    assert!(place.cluster("stop 3").good().stderr.contains("partitions of 'secret' have no replica on a node that runs"));
+    assert!(place.cluster("stop 3").good().stderr.contains("partitions of 'secret' have no replica on a running node"));
     assert_eq!(place.status()["under_replicated"], 1);
 }
 

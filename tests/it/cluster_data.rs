@@ -20,7 +20,7 @@ fn data_belong_to_one_cluster() {
     let up = format!("up -d -n 1 --port auto --data {}", data.display());
     place.cluster(&up).good();
     place.cluster("down").good();
-    place.cluster(&format!("{up}/. --name other")).bad(1, &["are those of cluster 'dev'", "klog cluster up --name dev"]);
+    place.cluster(&format!("{up}/. --name other")).bad(1, &["belongs to cluster 'dev'", "klog cluster up --name dev"]);
     assert!(!place.clusters().join("other").exists());
 
     // Older versions did not refuse it.
@@ -28,7 +28,7 @@ fn data_belong_to_one_cluster() {
     fs::create_dir(place.clusters().join("other")).unwrap();
     fs::write(place.clusters().join("other/cluster.json"), state.replace("clusters/dev", "clusters/other")).unwrap();
     let removed = place.cluster("rm -y other").good();
-    assert!(removed.stderr.contains("elsewhere/node-1 stays"), "{removed:?}");
+    assert!(removed.stderr.contains("elsewhere/node-1: another cluster also uses it"), "{removed:?}");
     assert!(data.join("node-1/meta.properties").exists());
     place.cluster("rm -y dev").good();
     assert!(!data.exists());
@@ -57,7 +57,7 @@ fn what_somebody_put_into_the_folder_of_a_node_stays() {
     let check = |id: usize, stderr: &str| {
         assert!(others.iter().all(|name| folders[id - 1].join(name).exists()));
         assert_eq!(fs::read_dir(&folders[id - 1]).unwrap().count(), others.len());
-        assert!(stderr.contains(&format!("node-{id} stays, for there is more in it")), "{stderr}");
+        assert!(stderr.contains(&format!("node-{id}: it contains other files")), "{stderr}");
     };
     put(2, &others);
     check(2, &place.ended("decommission 2 -y").good().stderr);
@@ -89,13 +89,13 @@ fn data_that_a_decommission_did_not_come_to_remove_go_with_the_cluster() {
 fn up_tells_of_settings_that_do_not_count_and_of_a_node_that_serves_nobody() {
     let place = Place::new();
     let up = place.cluster("up -d -n 2 --port auto --set log.dirs=/nowhere --set listeners=PLAINTEXT://:1").good();
-    assert!(["log.dirs", "listeners"].iter().all(|key| up.stderr.contains(&format!("{key} does not count in a local cluster"))), "{up:?}");
+    assert!(["log.dirs", "listeners"].iter().all(|key| up.stderr.contains(&format!("{key} is ignored in a local cluster"))), "{up:?}");
     // As a decommission that was killed before it could write anything down.
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let first = Client::connect(ClientConfig::new(up.stdout.split(',').next().unwrap())).await.unwrap();
         first.admin().unregister_broker(BrokerId::new(2).unwrap()).await.unwrap();
     });
-    until("it is told", LONG, || place.cluster("up -d").good().stderr.contains("node 2 runs, and does not answer").then_some(()));
+    until("it is told", LONG, || place.cluster("up -d").good().stderr.contains("node 2 is running but not responding").then_some(()));
 }
 
 /// It is more likely named by mistake than meant for a node.
@@ -106,7 +106,7 @@ fn a_folder_of_somebody_else_is_no_data_folder() {
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("klog-work"), "of a year").unwrap();
     let up = format!("up -d -n 1 --port auto --data {}", place.path("project").display());
-    place.cluster(&up).bad(1, &["project/node-1", "no node's", "--data DIR"]);
+    place.cluster(&up).bad(1, &["project/node-1", "unrelated files", "--data DIR"]);
     assert!(folder.join("klog-work").exists() && is_empty(&place.clusters()));
     // A disk of its own has this folder from the beginning.
     fs::rename(folder.join("klog-work"), folder.join("lost+found")).unwrap();
@@ -128,7 +128,7 @@ fn nodes_that_were_started_are_found_though_it_was_not_written_down() {
     };
     forget();
     assert_eq!(place.state_of(1), "running");
-    assert!(place.cluster("up -d").good().stderr.contains("running already"));
+    assert!(place.cluster("up -d").good().stderr.contains("already running"));
     assert_eq!(place.nodes(), nodes);
     forget();
     place.cluster("down").good();
@@ -172,7 +172,7 @@ fn a_cluster_that_runs_out_of_sight_is_not_said_to_be_down() {
     }
     place.cluster("up -d -n 1 --port auto").good();
     for words in [&["cluster", "down"][..], &["cluster", "stop", "1"]] {
-        apart(words).unwrap().bad(1, &["is in use", "cannot be seen from here"]);
+        apart(words).unwrap().bad(1, &["is in use", "is not visible from here"]);
     }
     place.cluster("status").good();
     place.cluster("down").good();
@@ -200,18 +200,18 @@ fn what_the_environment_names_is_not_taken_for_another_cluster() {
     let brokers = place.cluster("up test -d -n 1 --port auto").good().stdout;
     let with =
         |name, value: &str, words: &str| Did::of(&place.command(&words.split(' ').collect::<Vec<_>>()).env(name, value).output().unwrap());
-    with("KLOG_BROKERS", brokers.trim(), "cluster down").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
+    with("KLOG_BROKERS", brokers.trim(), "cluster down").bad(2, &["KLOG_BROKERS points to cluster 'test'"]);
     with("KLOG_BROKERS", "127.0.0.1:1", "cluster status").good();
     for words in [&["profile", "set", "other", "-b", brokers.trim()][..], &["profile", "use", "other"]] {
         Did::of(&place.command(words).output().unwrap()).good();
     }
     let told = with("KLOG_CLUSTER", "dev", "topic list").good().stderr;
-    assert!(told.contains("the current profile 'other' names the brokers, not KLOG_CLUSTER=dev"), "{told}");
+    assert!(told.contains("the brokers of the current profile 'other'; ignoring KLOG_CLUSTER=dev"), "{told}");
     Did::of(&place.command(&["profile", "delete", "other", "-y"]).output().unwrap()).good();
     with("KLOG_BROKERS", brokers.trim(), "cluster down test").good();
     with("KLOG_BROKERS", brokers.trim(), "cluster down").good();
-    with("KLOG_BROKERS", brokers.trim(), "cluster rm -y").bad(2, &["KLOG_BROKERS names cluster 'test'"]);
-    with("KLOG_CLUSTER", "test", "topic list").bad(1, &["no node of cluster 'test' runs"]);
+    with("KLOG_BROKERS", brokers.trim(), "cluster rm -y").bad(2, &["KLOG_BROKERS points to cluster 'test'"]);
+    with("KLOG_CLUSTER", "test", "topic list").bad(1, &["cluster 'test' has no running nodes"]);
 }
 
 #[test]
@@ -223,12 +223,12 @@ fn settings_that_cost_records_are_told() {
         ("-n 1 --port auto --set log.retention.hours=1", None),
         ("--set log.retention.ms=-1", None),
         ("--set log.retention.minutes=1", None),
-        ("--unset log.retention.ms", Some("retention.ms=60000 (it was -1)")),
-        (&format!("-f {}", file.display()), Some("retention.bytes=1000000 (it was -1)")),
-        ("--set log.cleanup.policy=compact", Some("cleanup.policy=compact (it was delete)")),
+        ("--unset log.retention.ms", Some("retention.ms=60000 (was -1)")),
+        (&format!("-f {}", file.display()), Some("retention.bytes=1000000 (was -1)")),
+        ("--set log.cleanup.policy=compact", Some("cleanup.policy=compact (was delete)")),
     ] {
         let said = place.cluster(&format!("up -d {words}")).good().stderr;
-        assert_eq!(said.lines().find_map(|line| Some(line.split_once("that they have kept: ")?.1)), told, "{words}: {said}");
+        assert_eq!(said.lines().find_map(|line| Some(line.split_once("that they previously retained: ")?.1)), told, "{words}: {said}");
     }
 }
 
@@ -242,15 +242,15 @@ fn settings_that_a_file_takes_back_are_named() {
     place.cluster("down").good();
     fs::write(&file, "name: dev\n").unwrap();
     let up = place.cluster(&format!("up -d -f {}", file.display())).good();
-    assert!(up.stderr.contains("taken back: log.retention.ms, num.partitions of node 1"), "{up:?}");
+    assert!(up.stderr.contains("not in the file: log.retention.ms, num.partitions of node 1"), "{up:?}");
     place.cluster(&format!("status -b {}", up.stdout.trim())).good();
     place.cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost"))).good();
     // Other verbs go by what was typed, whatever the environment names.
     for name in ["", "dev", place.clusters().join("dev").to_str().unwrap()] {
         let down = place.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", name).output().unwrap();
-        Did::of(&down).bad(2, &["which -b does not choose"]);
+        Did::of(&down).bad(2, &["which -b cannot select"]);
         let down = place.command(&["cluster", "down", "--profile", "prod"]).env("KLOG_CLUSTER", name).output().unwrap();
-        Did::of(&down).bad(2, &["which --profile does not choose"]);
+        Did::of(&down).bad(2, &["which --profile cannot select"]);
     }
     let with_file = |text: &str| {
         fs::write(place.path("client.properties"), text).unwrap();
@@ -259,10 +259,10 @@ fn settings_that_a_file_takes_back_are_named() {
     with_file("client.id=x").good();
     with_file(&format!("bootstrap.servers={}", up.stdout)).good();
     for others in ["metadata.broker.list=127.0.0.1:1", "spring.kafka.bootstrap-servers=prod:9092\nclient.id=x"] {
-        with_file(others).bad(2, &["which -F does not choose"]);
+        with_file(others).bad(2, &["which -F cannot select"]);
     }
-    place.cluster("status -F none").bad(2, &["which -F does not choose"]);
-    place.klog(&["cluster", "down", "-b", ""]).bad(2, &["which -b does not choose"]);
+    place.cluster("status -F none").bad(2, &["which -F cannot select"]);
+    place.klog(&["cluster", "down", "-b", ""]).bad(2, &["which -b cannot select"]);
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn an_address_that_another_has_taken_over_names_no_cluster() {
     place.cluster(&format!("up -d -n 1 --port {}", at.port())).good();
     place.cluster("down").good();
     let other = std::net::TcpListener::bind(at).unwrap();
-    place.cluster(&format!("rm -y -b {at}")).bad(2, &["which -b does not choose"]);
+    place.cluster(&format!("rm -y -b {at}")).bad(2, &["which -b cannot select"]);
     drop(other);
     until("nobody listens", LONG, || std::net::TcpStream::connect(at).err());
     place.cluster(&format!("rm -y -b {at}")).good();

@@ -227,7 +227,7 @@ fn two_nodes_serve_on_beside_one_that_cannot_boot() {
     let meta = node_data(&trio, 3).join("meta.properties");
     let own = fs::read_to_string(&meta).unwrap();
     fs::write(&meta, own.replace("node.id=3", "node.id=73")).unwrap();
-    trio.place.cluster("start 3").bad(1, &["node 3 died while it started", "its last words", "73"]);
+    trio.place.cluster("start 3").bad(1, &["node 3 died during startup", "last log lines", "73"]);
     let leader = trio.comes_to(1, "t", "another one leads", |partition| partition.leader_id != 3).leader_id;
     assert_eq!(trio.produce(leader, "t", -1, b"b"), ErrorCode::None);
     trio.comes_to(leader, "t", "the two are in sync", isr_is(&[1, 2]));

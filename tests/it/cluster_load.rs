@@ -197,7 +197,7 @@ fn clients_of_a_paused_leader_go_on_with_the_next_one() {
     place.cluster("pause 2 --hang").good();
     assert_eq!((&idle).read(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
     let alone = place.cluster("pause 1").good();
-    assert!(alone.stderr.contains("no other node takes the place of node 1"), "{alone:?}");
+    assert!(alone.stderr.contains("no other node took over from node 1"), "{alone:?}");
     place.cluster("down").good();
 }
 

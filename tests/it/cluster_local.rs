@@ -74,10 +74,10 @@ fn up_twice_says_that_it_runs() {
     assert_eq!(getsid(Some(nodes[0])), Ok(nodes[0]), "a session of its own: the end of a terminal is nothing to it");
 
     let again = place.cluster("up -d").good();
-    assert!(again.stderr.contains("running already"), "{again:?}");
+    assert!(again.stderr.contains("already running"), "{again:?}");
     assert_eq!(again.stdout, first.stdout, "the same brokers");
     assert_eq!(place.nodes(), nodes, "the same processes");
-    place.cluster("up -d -n 2").bad(1, &["'dev' is there already", "node 1"]);
+    place.cluster("up -d -n 2").bad(1, &["'dev' already exists", "node 1"]);
 
     // Clients find it, and say whom they found.
     let list = place.klog(&["topic", "list", "--no-headers"]).good();
@@ -117,7 +117,7 @@ fn a_taken_port_names_who_has_it_and_nothing_is_left() {
     let port = taken.local_addr().unwrap().port().to_string();
     let words = format!("up -d -n 1 --port {port}");
     let me = format!("process {}", std::process::id());
-    place.cluster(&words).bad(1, &[&port, "for clients of node 1", &me, "--port auto"]);
+    place.cluster(&words).bad(1, &[&port, "client listener of node 1", &me, "--port auto"]);
     assert_eq!(place.nodes(), []);
     assert!(is_empty(&place.clusters()));
     drop(taken);
@@ -132,7 +132,7 @@ fn a_node_that_cannot_boot_shows_its_last_words_and_nothing_is_left() {
     let words = ["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", place.folder.path().join("data").to_str().unwrap()]
         .map(str::to_owned);
     let did = place.klog(&words.iter().map(String::as_str).collect::<Vec<_>>());
-    did.bad(1, &["node 1 died while it started (exit code 1)", "its last words", "71"]);
+    did.bad(1, &["node 1 died during startup (exit code 1)", "last log lines", "71"]);
     assert_eq!(place.nodes(), []);
     assert!(is_empty(&place.clusters()));
     assert_eq!(fs::read(data.join("meta.properties")).unwrap(), before, "somebody's data is not ours to remove");
@@ -165,8 +165,8 @@ fn what_is_done_to_a_node_is_what_it_is_then() {
     place.cluster("kill 1").good();
     let dead = place.cluster("pause 1").bad(1, &["node 1 is killed", "klog cluster start 1"]);
     assert_eq!(dead.stdout, "");
-    place.cluster("kill 7 x").bad(2, &["'x' is no node"]);
-    place.cluster("kill 7").bad(1, &["no node 7", "its nodes are 1"]);
+    place.cluster("kill 7 x").bad(2, &["invalid node id 'x'"]);
+    place.cluster("kill 7").bad(1, &["no node 7", "available nodes: 1"]);
     let both = place.cluster("start 7 1").bad(1, &["no node 7"]);
     assert!(both.stdout.contains("1\trunning"), "the good one is still done: {both:?}");
 }
@@ -198,7 +198,7 @@ fn somebody_elses_process_is_never_signalled() {
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, text.replace(&format!("\"pid\": {node}"), &format!("\"pid\": {}", other.id()))).unwrap();
     assert_eq!(place.cluster("status --json").json()["nodes"][0]["state"], "died");
-    place.cluster("kill 1").bad(1, &["node 1 is died"]);
+    place.cluster("kill 1").bad(1, &["node 1 has died"]);
     place.cluster("down").good();
     assert!(other.try_wait().unwrap().is_none());
     other.kill().unwrap();
@@ -211,12 +211,12 @@ fn a_cluster_is_removed_only_when_it_is_down() {
     place.cluster("up -d -n 1 --port auto --name shop").good();
     let list = place.cluster("list --json").good().json();
     assert_eq!((&list["clusters"][0]["name"], &list["clusters"][0]["state"]), (&Value::from("shop"), &Value::from("running")));
-    place.cluster("rm -y shop").bad(1, &["'shop' runs: node 1", "klog cluster down --name shop"]);
-    place.cluster("down dev").bad(1, &["no local cluster 'dev'", "there are: shop"]);
+    place.cluster("rm -y shop").bad(1, &["'shop' is still running: node 1", "klog cluster down --name shop"]);
+    place.cluster("down dev").bad(1, &["local cluster 'dev' does not exist", "available clusters: shop"]);
     place.cluster("down shop").good();
     assert_eq!(place.nodes(), []);
     assert_eq!(place.state_of(1), "stopped");
-    assert!(place.cluster("down shop").good().stderr.contains("did not run"));
+    assert!(place.cluster("down shop").good().stderr.contains("is not running"));
 
     // What was acknowledged is there after down and up.
     place.cluster("up -d --name shop").good();
@@ -229,10 +229,10 @@ fn a_cluster_is_removed_only_when_it_is_down() {
     assert_eq!(place.klog(&["consume", "-q", "-e", "kept"]).good().stdout, "one\ntwo\n");
 
     place.cluster("down").good();
-    place.cluster("rm").bad(1, &["Remove cluster 'shop'", "no terminal"]);
+    place.cluster("rm").bad(1, &["Remove cluster 'shop'", "without a terminal"]);
     place.cluster("rm -y").good();
     assert!(is_empty(&place.clusters()));
-    place.cluster("status").bad(1, &["no local cluster 'dev'", "klog cluster up"]);
+    place.cluster("status").bad(1, &["local cluster 'dev' does not exist", "klog cluster up"]);
 }
 
 /// A shell completes the name of a cluster to the folder of that name where it stands.
@@ -246,16 +246,16 @@ fn only_what_is_a_clusters_is_removed() {
     fs::write(project.join("node-1/work"), "of a year").unwrap();
     for folder in [&project, &place.clusters()] {
         let folder = format!("{}/", folder.display());
-        place.cluster(&format!("rm -y {folder}")).bad(1, &["no local cluster", "there are: dev"]);
+        place.cluster(&format!("rm -y {folder}")).bad(1, &["local cluster '", "' does not exist", "available clusters: dev"]);
         let mut by_variable = place.command(&["cluster", "rm", "-y"]);
-        Did::of(&by_variable.env("KLOG_CLUSTER", &folder).output().unwrap()).bad(1, &["no local cluster"]);
+        Did::of(&by_variable.env("KLOG_CLUSTER", &folder).output().unwrap()).bad(1, &["local cluster '", "' does not exist"]);
     }
     assert!(project.join("node-1/work").exists());
     assert!(cluster.join("node-1/meta.properties").exists());
 
     fs::write(cluster.join("notes"), "of mine").unwrap();
     let removed = place.cluster(&format!("rm -y {}/", cluster.display())).good();
-    assert!(removed.stderr.contains("stays, for there is more in it"), "{removed:?}");
+    assert!(removed.stderr.contains("it contains other files"), "{removed:?}");
     let left: Vec<_> = fs::read_dir(&cluster).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["notes"]);
 }
@@ -281,9 +281,9 @@ fn a_state_file_that_is_none_is_told() {
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, &text[..text.len() / 2]).unwrap();
     for words in ["up -d", "status", "down", "kill 1"] {
-        place.cluster(words).bad(1, &["cluster.json cannot be read"]);
+        place.cluster(words).bad(1, &["invalid cluster state file", "cluster.json"]);
     }
-    place.cluster("list").bad(1, &["cluster.json cannot be read"]);
+    place.cluster("list").bad(1, &["invalid cluster state file", "cluster.json"]);
     fs::write(&file, &text).unwrap();
     place.cluster("down").good();
 }
@@ -302,7 +302,7 @@ fn two_at_once_start_one_cluster() {
         String::from_utf8(output.stderr).unwrap()
     });
     assert_eq!(said.iter().filter(|said| said.contains("started")).count(), 1, "{said:?}");
-    assert_eq!(said.iter().filter(|said| said.contains("running already")).count(), 2, "{said:?}");
+    assert_eq!(said.iter().filter(|said| said.contains("already running")).count(), 2, "{said:?}");
     assert_eq!(place.nodes().len(), 1);
 }
 
@@ -330,8 +330,8 @@ fn a_description_makes_nodes_and_topics() {
         place.klog(&["cluster", "up", "-d", "-f", file]).bad(2, &[line, file]);
     }
     place.klog(&["cluster", "up", "-d", "-f", "/no/such/file"]).bad(1, &["/no/such/file"]);
-    place.cluster("up -d --port nine").bad(2, &["'nine' is no port"]);
-    place.cluster("up -d --name a/b").bad(2, &["'a/b' is no name"]);
+    place.cluster("up -d --port nine").bad(2, &["invalid port 'nine'"]);
+    place.cluster("up -d --name a/b").bad(2, &["invalid cluster name 'a/b'"]);
     place.cluster("up -d --set num.partitons=1").bad(2, &["num.partitons"]);
 }
 
@@ -340,7 +340,7 @@ fn in_the_foreground_a_signal_takes_it_down_and_the_data_stay() {
     for signal in ending_signals() {
         let place = Place::new();
         let up = Foreground::start(&place, &[]);
-        up.says("takes it down");
+        up.says("press Ctrl-C to stop the cluster");
         // Whoever kills it and starts it again does so while we look.
         place.cluster("kill 1").good();
         up.says("node 1 is killed");
@@ -357,25 +357,25 @@ fn in_the_foreground_a_signal_takes_it_down_and_the_data_stay() {
 fn in_the_foreground_a_node_that_dies_is_shown_with_its_last_words() {
     let place = Place::new();
     let up = Foreground::start(&place, &[]);
-    up.says("takes it down");
+    up.says("press Ctrl-C to stop the cluster");
     kill(place.nodes()[0], Signal::SIGKILL).unwrap();
-    up.says("node 1 died (killed by SIGKILL); its last words:\n  | klog node 1 ready");
+    up.says("node 1 died (killed by SIGKILL); last log lines:\n  | klog node 1 ready");
     place.cluster("down").good();
     let (code, said) = up.end();
     assert_eq!(code, Some(0));
-    assert!(said.contains("was taken down"), "{said}");
+    assert!(said.contains("cluster 'dev' was stopped"), "{said}");
 }
 
 #[test]
 fn a_second_signal_kills_at_once() {
     let place = Place::new();
     let mut up = Foreground::start(&place, &[]);
-    up.says("takes it down");
+    up.says("press Ctrl-C to stop the cluster");
     // Another command has its turn and does not end, so the nodes cannot be stopped in order.
     let lock = fs::File::open(place.clusters().join("dev/lock")).unwrap();
     lock.lock().unwrap();
     up.signal(Signal::SIGINT);
-    up.says("^C again");
+    up.says("Ctrl-C again");
     assert_eq!(place.nodes().len(), 1);
     // One that comes sooner than anybody can read that is the first one's echo.
     until("a later signal ended it", LONG, || {
@@ -435,8 +435,8 @@ fn logs_and_questions() {
     let elect = place.cluster("elect -q --no-headers t:0,1").good();
     assert_eq!(elect.stdout, "t\t0\tleads already\nt\t1\tleads already\n");
     place.cluster("elect -q t:5").bad(1, &["no partition"]);
-    place.cluster("elect -q --unclean t").bad(1, &["no terminal"]);
-    place.cluster("decommission 1 -y").bad(1, &["no other node than 1 runs"]);
+    place.cluster("elect -q --unclean t").bad(1, &["without a terminal"]);
+    place.cluster("decommission 1 -y").bad(1, &["no node other than 1 is running"]);
 }
 
 /// `klog cluster logs -f 1 | grep -m1 ready`: a node that is well says nothing more.
@@ -565,7 +565,7 @@ fn without_its_state_file_a_running_cluster_is_found() {
     fs::remove_file(&file).unwrap();
     assert_eq!(place.status()["nodes"][0]["pid"], before["nodes"][0]["pid"], "a look finds it too");
     let again = place.cluster("up -d").good();
-    assert!(again.stderr.contains("state file of cluster 'dev' was gone") && again.stderr.contains("running already"), "{again:?}");
+    assert!(again.stderr.contains("state file of cluster 'dev' was missing") && again.stderr.contains("already running"), "{again:?}");
     assert_eq!(again.stdout, up.stdout);
     assert_eq!(place.nodes(), nodes);
     assert!(file.exists());
@@ -593,7 +593,7 @@ fn without_its_state_file_a_running_cluster_is_found() {
         assert_eq!(place.nodes(), []);
         place.cluster("rm -y").good();
     }
-    place.cluster("down").bad(1, &["no local cluster"]);
+    place.cluster("down").bad(1, &["local cluster '", "' does not exist"]);
 }
 
 #[test]
@@ -620,7 +620,7 @@ fn data_that_somebody_else_uses_are_left_alone() {
     let mut output = BufReader::new(node.stdout.take().unwrap());
     output.read_line(&mut String::new()).unwrap();
     let words = ["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", data.to_str().unwrap()];
-    place.klog(&words).bad(1, &["data folder of node 1", "is in use by process", "klog"]);
+    place.klog(&words).bad(1, &["data directory of node 1", "is in use by process", "klog"]);
     assert!(is_empty(&place.clusters()));
     assert!(node.try_wait().unwrap().is_none());
     node.kill().unwrap();
@@ -654,7 +654,7 @@ fn a_node_of_a_cluster_says_what_it_lacks() {
     let serve = |words: &[&str]| place.klog(&[&["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()], words].concat());
     serve(&["--peers", "1@127.0.0.1:1"]).bad(2, &["--internal-listen"]);
     serve(&["--peers", "1@127.0.0.1:1", "--internal-listen", "127.0.0.1:0"]).bad(2, &["KLOG_CLUSTER_SECRET"]);
-    serve(&["--peers", "1@127.0.0.1:1,2@127.0.0.1:2"]).bad(2, &["2 nodes cannot elect"]);
+    serve(&["--peers", "1@127.0.0.1:1,2@127.0.0.1:2"]).bad(2, &["cannot form a quorum of 2 voters"]);
     assert!(!data.exists());
 }
 
@@ -688,7 +688,7 @@ fn three_nodes_are_one_cluster() {
     assert_eq!((place.state_of(1).as_str(), place.nodes().len()), ("running", 3));
     place.cluster("stop 1 2").good();
     let alone = place.cluster("restart 3").good();
-    assert!(alone.stderr.contains("too few of the nodes"), "{alone:?}");
+    assert!(alone.stderr.contains("too few nodes are running"), "{alone:?}");
     place.cluster("down").good();
     assert_eq!(place.nodes(), []);
 }

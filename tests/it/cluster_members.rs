@@ -48,7 +48,7 @@ fn a_cluster_that_a_voter_has_left_comes_back_with_its_records() {
     assert_eq!(read(&place, "t"), "a\n");
 
     // Those that stayed remember where node 3 was, so the number is not given again.
-    place.ended("decommission 2 -y").bad(1, &["t-0", "2 replicas"]);
+    place.ended("decommission 2 -y").bad(1, &["t-0", "replication factor 2"]);
     place.ended("add").good();
     until("there are three voters again", LONG, || (roles(&place) == ["controller", "voter", "voter"]).then_some(()));
     place.ended("restart --rolling").good();
@@ -84,7 +84,7 @@ fn voters_go_until_one_is_left() {
     place.ended("decommission 2 -y").good();
     assert_eq!((ids(&place), roles(&place)), (vec![1], vec!["controller".to_owned()]));
     assert_eq!(read(&place, "t"), "a\n");
-    place.ended("decommission 1 -y").bad(1, &["no other node than 1 runs"]);
+    place.ended("decommission 1 -y").bad(1, &["no node other than 1 is running"]);
     place.ended("add").good();
     assert_eq!(ids(&place), [1, 4]);
 }
@@ -133,13 +133,15 @@ fn a_dead_node_gets_nothing_of_one_that_goes() {
     place.klog(&["topic", "create", "-q", "t", "--assign", "4:1"]).good();
     place.cluster("kill 2").good();
     // What it has itself could not be vouched for while it is away.
-    place.ended("decommission 4 -y").bad(1, &["held-0", "node 2", "is killed", "klog cluster start 2", "klog topic replicas held"]);
+    place
+        .ended("decommission 4 -y")
+        .bad(1, &["held-0", "node 2", "is not running (killed)", "klog cluster start 2", "klog topic replicas held"]);
     assert_eq!(replicas(&place, "t"), serde_json::json!([4, 1]), "nothing was begun");
     place.klog(&["topic", "delete", "-q", "-y", "held"]).good();
     place.ended("decommission 4 -y").good();
     assert_eq!(replicas(&place, "t"), serde_json::json!([3, 1]));
     // With node 2 away, node 1 alone could elect nobody.
-    place.ended("decommission 3 -y").bad(1, &["no controller", "klog cluster start 2"]);
+    place.ended("decommission 3 -y").bad(1, &["cannot elect a controller", "klog cluster start 2"]);
     assert_eq!(ids(&place), [1, 2, 3]);
 }
 
@@ -199,7 +201,7 @@ fn a_voter_that_is_cut_off_is_none_to_stay_behind_with() {
     let place = Place::new();
     place.cluster("up -d -n 3 --port auto").good();
     place.cluster("isolate 2").good();
-    place.ended("decommission 3 -y").bad(1, &["no controller", "klog cluster heal"]);
+    place.ended("decommission 3 -y").bad(1, &["cannot elect a controller", "klog cluster heal"]);
 }
 
 #[test]
@@ -208,7 +210,7 @@ fn an_add_that_is_refused_has_nothing_to_take_back() {
     place.cluster("up -d -n 1 --port auto").good();
     let port = place.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().to_owned();
     let refused = place.ended(&format!("add --port {port}")).bad(1, &["node 1"]);
-    assert!(!refused.stderr.contains("may still know"), "{refused:?}");
+    assert!(!refused.stderr.contains("may still be registered"), "{refused:?}");
 }
 
 /// Somebody makes a topic on a node after the last look at what it has.
@@ -268,7 +270,7 @@ fn moves_that_were_agreed_to_are_not_those_of_the_next_topic_of_that_name() {
     place.words("topic delete t -y").good();
     place.words("topic create t -r 2").good();
     asking.press("y\n");
-    asking.shows("was open");
+    asking.shows("after the confirmation prompt");
     assert_eq!(asking.ended(), Some(1));
 }
 
@@ -289,7 +291,7 @@ fn a_question_keeps_no_other_command_waiting() {
     asking.shows("[y/N]");
     place.cluster("up -d").good();
     asking.press("y\n");
-    asking.shows("runs");
+    asking.shows("is still running");
     assert_eq!(asking.ended(), Some(1));
     assert_eq!(place.state_of(1), "running");
     place.cluster("down").good();
@@ -357,7 +359,7 @@ fn who_ends_the_wait_for_a_move_is_told_that_it_goes_on() {
     let place = with_a_move_held_up();
     let moving = waiting_for_the_move(&place);
     kill(Pid::from_raw(moving.id().cast_signed()), Signal::SIGTERM).unwrap();
-    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["a signal came", "it goes on", "--cancel"]);
+    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["interrupted before", "the reassignment continues", "--cancel"]);
 }
 
 #[test]
@@ -365,7 +367,7 @@ fn a_move_that_is_taken_back_is_no_success() {
     let place = with_a_move_held_up();
     let moving = waiting_for_the_move(&place);
     place.klog(&["topic", "replicas", "t", "--cancel", "-y"]).good();
-    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["t-0 is not on 3,4"]);
+    Did::of(&moving.wait_with_output().unwrap()).bad(1, &["t-0 was not reassigned to 3,4"]);
 }
 
 #[test]
@@ -384,9 +386,9 @@ fn what_cannot_end_well_is_refused_at_once() {
     place.cluster("up -d -n 4 --port auto").good();
     place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
     place.cluster("kill 4").good();
-    place.ended("decommission 4 --dry-run").bad(1, &["node 4, which has its records, is killed", "klog cluster start 4"]);
+    place.ended("decommission 4 --dry-run").bad(1, &["node 4, which has its records, is not running (killed)", "klog cluster start 4"]);
     let address = place.status()["nodes"][3]["address"].as_str().unwrap().to_owned();
-    place.ended(&format!("add --port {}", address.rsplit(':').next().unwrap())).bad(1, &["is taken by node 4"]);
+    place.ended(&format!("add --port {}", address.rsplit(':').next().unwrap())).bad(1, &["is in use by node 4"]);
     place.cluster("kill 2 3").good();
     place.ended("add").bad(1, &["majority", "klog cluster start 2 3"]);
 }
@@ -432,19 +434,21 @@ fn a_hint_about_one_cluster_does_nothing_to_another() {
     place.words("topic create orders").good();
     place.words(&format!("topic create orders -r 2 -b {big}")).good();
     let delete = format!("topic delete -b {big} orders");
-    place.cluster("decommission 2 --name big --dry-run").bad(1, &["klog cluster add --name big adds", &delete]);
+    place
+        .cluster("decommission 2 --name big --dry-run")
+        .bad(1, &["'klog cluster add --name big'", &format!("'klog topic replicas -b {big} orders -r 1'")]);
     place.words(&format!("{delete} -y")).good();
     place.words("topic describe orders").good();
-    place.words(&format!("consume orders -e -b {big}")).bad(1, &[&format!("klog topic create -b {big} orders makes it")]);
+    place.words(&format!("consume orders -e -b {big}")).bad(1, &[&format!("'klog topic create -b {big} orders'")]);
     place.words(&format!("profile set far -b {big}")).good();
-    place.words("group describe g --profile far").bad(1, &["klog group list --profile far shows"]);
+    place.words("group describe g --profile far").bad(1, &["'klog group list --profile far'"]);
 
     place.cluster("kill 2 --name big").good();
-    place.cluster("kill 2 --name big").bad(1, &["klog cluster start --name big 2 starts"]);
+    place.cluster("kill 2 --name big").bad(1, &["'klog cluster start --name big 2'"]);
     let path = place.clusters().join("big").display().to_string();
-    place.cluster(&format!("rm -y --name {path}")).bad(1, &[&format!("klog cluster down --name {path} stops it")]);
+    place.cluster(&format!("rm -y --name {path}")).bad(1, &[&format!("'klog cluster down --name {path}'")]);
     place.cluster("kill 1").good();
-    place.cluster("kill 1").bad(1, &["klog cluster start 1 starts"]);
+    place.cluster("kill 1").bad(1, &["'klog cluster start 1'"]);
 }
 
 #[test]
@@ -455,7 +459,7 @@ fn a_node_that_has_just_died_is_neither_planned_for_nor_asked() {
     place.cluster("kill 3").good();
     let brokers = || serde_json::from_str::<Value>(&place.cluster("info --json").stdout).ok()?["brokers"].as_array().map(Vec::len);
     until("it is fenced", LONG, || (brokers() == Some(2)).then_some(()));
-    place.words("topic replicas t --on 3 --dry-run").bad(1, &["there is no live broker 3"]);
+    place.words("topic replicas t --on 3 --dry-run").bad(1, &["broker 3 is not available"]);
     for words in ["group list", "txn list", "config get num.partitions", "top --once"] {
         place.words(words).good();
     }
@@ -469,10 +473,10 @@ fn what_needs_a_node_that_is_cut_off_is_refused_at_once() {
     place.klog(&["topic", "create", "-q", "t", "--assign", "4"]).good();
     place.cluster("isolate 4").good();
     for words in ["restart --rolling", "decommission 4 -y"] {
-        place.ended(words).bad(1, &["node 4 is needed for that, and is cut off", "klog cluster heal"]);
+        place.ended(words).bad(1, &["needs node 4, which is isolated", "klog cluster heal"]);
     }
     place.cluster("isolate 1 2 3").good();
-    place.ended("add").bad(1, &["is cut off", "klog cluster heal"]);
+    place.ended("add").bad(1, &["is isolated", "klog cluster heal"]);
 }
 
 #[test]

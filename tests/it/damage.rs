@@ -97,7 +97,7 @@ fn whole_records_behind_damage_are_not_cut_off() {
         write_at(&data.file(base, "log"), 400_000, b"?");
         fs::remove_file(data.file(base, "index")).unwrap();
         for _ in 0..2 {
-            data.fails("serve --listen 127.0.0.1:0 --data", "whole records follow: klog log repair");
+            data.fails("serve --listen 127.0.0.1:0 --data", "valid records follow: run 'klog log repair'");
         }
         assert!(data.file(0, "gapless").exists());
         data.repair();
@@ -113,7 +113,7 @@ fn a_node_tells_of_damage_that_keeps_it_from_answering() {
     write_at(&data.file(0, "log"), 8, &[0x7f]);
     let node = data.start(&[]);
     assert!(!klog(&node, &["consume", "t", "-e"], b"").status.success());
-    node.has_said("the segment from 0 is damaged at byte 0");
+    node.has_said("segment 0 is damaged at byte 0");
 }
 
 /// One that ended would hand the partition on, and end the next member with it.
@@ -148,7 +148,7 @@ fn verify_says_that_a_broker_may_be_writing() {
     let data = Data::of_segments();
     let _node = data.start(&[]);
     write_at(&data.file(0, "log"), 100, b"?");
-    data.fails("log verify", "a broker runs on the folder");
+    data.fails("log verify", "a broker is using this directory");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn links_are_followed() {
     node.stop();
     keys_are(&data.start(&[]), "start", "23456789");
     fs::rename(data.0.path().join("folder"), data.0.path().join("unmounted")).unwrap();
-    data.fails("serve --listen 127.0.0.1:0 --data", "t-0: a link that leads nowhere");
+    data.fails("serve --listen 127.0.0.1:0 --data", "t-0: broken symbolic link");
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn compaction_gives_damage_no_new_checksum() {
     let bytes = fs::read(data.file(0, "log")).unwrap();
     write_at(&data.file(0, "log"), bytes.windows(5).position(|bytes| bytes == b"first").unwrap() as u64, b"w");
     let node = data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]);
-    node.has_said("t-0: the segment from 0 is damaged at byte 0");
+    node.has_said("t-0: segment 0 is damaged at byte 0");
     data.fails("log verify", "problem");
 }
 
@@ -271,7 +271,7 @@ fn a_checkpoint_that_is_none_stops_no_start() {
     fs::write(data.path("replication-offset-checkpoint"), [0; 10]).unwrap();
     fs::write(data.path("recovery-point-offset-checkpoint"), [0xff; 10]).unwrap();
     let node = data.start(&[]);
-    assert_eq!(node.stderr().matches("not a checkpoint; the node goes on without it").count(), 2);
+    assert_eq!(node.stderr().matches("not a valid checkpoint; the node goes on without it").count(), 2);
     keys_are(&node, "0", "123456789");
 }
 
@@ -484,7 +484,7 @@ fn an_old_copy_of_a_node_does_not_lead() {
 fn verify_finds_indexes_that_leave_something_out() {
     let data = with_transactions();
     fs::remove_file(data.file(0, "txnindex")).unwrap();
-    data.fails("log verify", "lacks the transaction with offset 2 that was aborted at 3");
+    data.fails("log verify", "missing entry for the transaction at offset 2, aborted at offset 3");
     data.repair();
     keys_are(&data.start(&[]), "0", "ac");
     let data = Data::of_segments();
@@ -514,7 +514,7 @@ fn one_segment_is_not_repaired_where_its_lost_marker_ends_records_of_another() {
     write_at(&data.file(3, "log"), 30, b"???");
     let mut repair = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     let output = repair.args(["log", "repair", "-y"]).arg(data.file(3, "log")).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("repair all of"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("repair the whole partition directory"), "{output:?}");
     data.repair();
     keys_are(&data.start(&[]), "0", "ac");
 }
@@ -643,7 +643,7 @@ fn a_wrong_offset_deletes_no_segments() {
                 .for_each(|name| fs::remove_file(data.path(name)).unwrap()),
             false => fs::remove_file(data.file(3, "index")).unwrap(),
         }
-        data.fails("serve --listen 127.0.0.1:0 --data", "whole records follow: klog log repair");
+        data.fails("serve --listen 127.0.0.1:0 --data", "valid records follow: run 'klog log repair'");
         data.repair();
         keys_are(&data.start(&[]), "0", "12345789");
     }
@@ -654,7 +654,7 @@ fn compaction_goes_by_no_wrong_offset() {
     for wrong in [0x80, 0x40] {
         let data = Data::of_segments();
         write_at(&data.file(0, "log"), 300_073, &[wrong]);
-        data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]).has_said("is damaged at byte 300073: offset");
+        data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]).has_said("is damaged at byte 300073: unexpected offset");
     }
 }
 
@@ -662,14 +662,14 @@ fn compaction_goes_by_no_wrong_offset() {
 fn a_segment_beyond_all_offsets_is_named() {
     let data = Data::of_segments();
     fs::write(data.file(i64::MAX, "log"), "").unwrap();
-    data.fails("serve --listen 127.0.0.1:0 --data", "beyond any log's offsets");
+    data.fails("serve --listen 127.0.0.1:0 --data", "log start offset is out of range");
 }
 
 #[test]
 fn a_start_does_not_cut_off_records_of_an_old_format() {
     let data = Data::after(|node| drop(ok(node, &["topic", "create", "t"], b"")));
     fs::write(data.file(0, "log"), crate::cli_log::OLD_MESSAGE).unwrap();
-    data.fails("serve --listen 127.0.0.1:0 --data", "before 0.11");
+    data.fails("serve --listen 127.0.0.1:0 --data", "before Kafka 0.11");
     assert_eq!(fs::read(data.file(0, "log")).unwrap(), crate::cli_log::OLD_MESSAGE);
 }
 

@@ -154,7 +154,7 @@ fn whoever_can_make_room_is_told_that_it_is_wanted() {
     let pages = http_address(&node);
     let taken = fill(&mut raw, 500_000);
     until("it is not ready", LONG, || (get(&pages, "/readyz") == (503, "the disk is full\n".to_owned())).then_some(()));
-    until("the node says so", LONG, || node.stderr().contains("is full: records are refused").then_some(()));
+    until("the node says so", LONG, || node.stderr().contains("is full: writes are rejected").then_some(()));
 
     let (input, said) = (folder.path().join("input"), folder.path().join("said"));
     std::fs::write(&input, "x".repeat(900_000)).unwrap();
@@ -170,7 +170,7 @@ fn whoever_can_make_room_is_told_that_it_is_wanted() {
     });
     delete_before(&mut raw, taken);
     assert!(produce.wait().unwrap().success());
-    until("the node has room", LONG, || node.stderr().contains("has room again").then_some(()));
+    until("the node has room", LONG, || node.stderr().contains("has free space again").then_some(()));
     assert_eq!(get(&pages, "/readyz").0, 200);
     node.stop();
 }
@@ -344,7 +344,7 @@ fn a_folder_that_takes_nothing_is_told_and_no_trim_is_vouched_for() {
     std::fs::rename(node.data(), &away).unwrap();
     assert_eq!(ask_to_delete(&mut raw, 1), ErrorCode::KafkaStorageError, "a restart would bring the record back");
     until("it is not ready", LONG / 4, || (get(&pages, "/readyz").0 == 503).then_some(()));
-    until("it says so", LONG, || node.stderr().contains("cannot be written to").then_some(()));
+    until("it says so", LONG, || node.stderr().contains("is not writable").then_some(()));
     // What is left where a volume was mounted is not the node's folder.
     std::fs::create_dir(node.data()).unwrap();
     let topics =

@@ -197,7 +197,7 @@ fn the_controller_takes_only_so_much_from_one_request() {
     let elected = raw.call(2, &elect);
     codes.push(elected.error_code.into());
     let words = elected.replica_election_results[0].partition_result[0].error_message.as_deref();
-    assert_eq!(words, Some("one request makes or changes at most 100000 of these: send several"));
+    assert_eq!(words, Some("a request can create or alter at most 100000 items: split it into several requests"));
     let partitions = (0..=100_000).map(|partition_index| k45::RequestPartition { partition_index, replicas: Some(vec![1; 4]) }).collect();
     let topics = vec![k45::RequestTopic { name: "t".to_owned(), partitions }];
     codes.push(raw.call(0, &k45::AlterPartitionReassignmentsRequest { topics, ..Default::default() }).error_code.into());
@@ -219,8 +219,8 @@ fn the_controller_takes_only_so_much_text_from_one_request() {
         (ErrorCode::from(first.error_code), first.error_message.unwrap_or_default())
     };
     let told = |text: &str| (ErrorCode::PolicyViolation, text.to_owned());
-    assert_eq!(quotas(600, LONG_TEXT_BYTES), told("names and values in one request have at most 16 MiB: send several"));
-    assert_eq!(quotas(10_001, 5), told("one request makes or changes at most 10000 of these: send several"));
+    assert_eq!(quotas(600, LONG_TEXT_BYTES), told("names and values in a request are limited to 16 MiB: split it into several requests"));
+    assert_eq!(quotas(10_001, 5), told("a request can create or alter at most 10000 items: split it into several requests"));
     assert_eq!(quotas(10_000, 5).0, ErrorCode::None);
 }
 

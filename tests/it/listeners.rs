@@ -63,7 +63,7 @@ fn each_listener_speaks_its_own_protocol() {
     let ann = "-X security.protocol=SASL_PLAINTEXT -X sasl.username=ann -X sasl.mechanism";
     assert_eq!(klog(&login, &format!("consume t -e {ann}=PLAIN")).good().stdout, "a\n");
     klog(&login, &format!("consume t -e {ann}=SCRAM-SHA-256")).bad(1, &["PLAIN"]);
-    klog(&login, "consume t -e").bad(1, &["login"]);
+    klog(&login, "consume t -e").bad(1, &["may require SASL"]);
     let tls = format!("-X security.protocol=SSL -X ssl.ca.location={}", pem("ca"));
     assert_eq!(klog(&safe, &format!("consume t -e -g g {tls}")).good().stdout, "a\n");
     klog(&safe, "consume t -e").bad(1, &["SSL"]);
@@ -115,7 +115,7 @@ fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
     // Whatever the file is taken for, no node starts there.
     let refused = |file: &str, words: &[&str]| place.klog(&["serve", "--listen", "127.0.0.1:0", "--data", file, "-c", file]).bad(2, words);
     refused(&server("none"), &["line 3: ${dir:", ":none}: No such file"]);
-    refused(&write("server.properties", "secret=${ENV:S}"), &["line 1: it has a variable"]);
+    refused(&write("server.properties", "secret=${ENV:S}"), &["line 1: the value uses a variable"]);
     let node = Node::start_with(&["-c", &server("ann")]);
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=${env:PASSWORD}";
     let client = write("client.properties", &format!("{login}\nclient.id=${{env:OF_ANOTHER}}"));
@@ -124,11 +124,11 @@ fn files_of_nodes_and_of_clients_take_secrets_from_elsewhere() {
         command.args(["-b", node.address(), "-F", &client]).env_remove("PASSWORD").envs(password.map(|password| ("PASSWORD", password)));
         Did::of(&command.output().unwrap())
     };
-    assert!(with(Some("s3cret"), &["topic", "list"]).good().stderr.contains("not used: client.id"));
+    assert!(with(Some("s3cret"), &["topic", "list"]).good().stderr.contains("ignored: client.id"));
     with(Some("other"), &["topic", "list"]).bad(1, &["invalid credentials"]);
-    with(None, &["topic", "list"]).bad(2, &["line 4: ${env:PASSWORD}: the environment has no such variable"]);
+    with(None, &["topic", "list"]).bad(2, &["line 4: ${env:PASSWORD}: the environment variable is not set"]);
     with(None, &["topic", "list", "-X", "sasl.password=s3cret"]).good();
-    assert!(with(Some("s3cret"), &["profile", "set", "p"]).good().stderr.contains("passwords too"));
+    assert!(with(Some("s3cret"), &["profile", "set", "p"]).good().stderr.contains("including passwords"));
 }
 
 #[test]

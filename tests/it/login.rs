@@ -118,13 +118,13 @@ fn a_token_may_be_in_a_file_or_in_place_of_a_password() {
     std::fs::write(&file, "good\n").unwrap();
     broker.check(&of_file, "");
     broker.check(&format!("{OAUTH}\nsasl.password=good"), "");
-    broker.check(&format!("{OAUTH}\nsasl.password=bad"), r#"it does not take the token: {"status":"invalid_token"}"#);
+    broker.check(&format!("{OAUTH}\nsasl.password=bad"), r#"the broker rejected the token: {"status":"invalid_token"}"#);
     // No broker gets what is no token.
     std::fs::write(&file, "root:s3cret\n").unwrap();
-    assert!(broker.check(&of_file, "that is no token").is_empty());
+    assert!(broker.check(&of_file, "invalid token: expected").is_empty());
     assert!(broker.check(&format!("{MODULE} clientId=app clientSecret=s3cret;"), "token.endpoint.url").is_empty());
-    broker.check(&format!("{APP}\nsasl.oauthbearer.token.endpoint.url=http://app:s3cret@h/"), "without a login in it");
-    broker.check("ssl.key.location=s3cret -----BEGIN PRIVATE KEY-----", "bad value");
+    broker.check(&format!("{APP}\nsasl.oauthbearer.token.endpoint.url=http://app:s3cret@h/"), "URL without credentials");
+    broker.check("ssl.key.location=s3cret -----BEGIN PRIVATE KEY-----", "invalid value");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_token_that_was_kept_is_replaced_and_a_provider_that_fails_is_told_of() {
     // The second connection is refused with a token that the first has got.
     assert_eq!(check(&[("200 OK", r#"{"access_token":"once","expires_in":3600}"#), GOOD], ""), 2);
     check(&[("307 Temporary Redirect", "")], "/token: HTTP 307");
-    check(&[("200 OK", "<html>")], "its answer has no access_token");
+    check(&[("200 OK", "<html>")], "the response has no access_token");
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn what_a_profile_has_for_its_provider_goes_to_no_other() {
     broker.check(&format!("{other}\n{MODULE} clientId=b clientSecret=c;"), "");
     assert_eq!(Vec::from_iter(asked_other.try_iter()), ["Basic Yjpj grant_type=client_credentials"]);
     // A later module leaves nothing of who the client was.
-    broker.check(&format!("{MODULE} oauth.access.token=bad;"), "it does not take the token");
+    broker.check(&format!("{MODULE} oauth.access.token=bad;"), "the broker rejected the token");
     broker.check(&format!("{MODULE} clientId=b;"), "sasl.oauthbearer.client.secret");
     assert!(broker.check("sasl.jaas.config=PlainLoginModule required username=u password=p;", "")[0].starts_with("\0u"));
     // The variable is the secret where there is none.
@@ -181,6 +181,6 @@ fn a_profile_logs_in_as_the_module_says_that_it_was_given_last() {
 #[test]
 fn a_delegation_token_says_that_it_is_one() {
     let module = "sasl.jaas.config=ScramLoginModule required username=id password=s3cret tokenauth=true;";
-    let shown = Guarded::start().check(&format!("sasl.mechanism=SCRAM-SHA-256\n{module}"), "cannot log in");
+    let shown = Guarded::start().check(&format!("sasl.mechanism=SCRAM-SHA-256\n{module}"), "cannot authenticate");
     assert!(shown[0].starts_with("n,,n=id,r=") && shown[0].ends_with(",tokenauth=true"), "{shown:?}");
 }

@@ -124,7 +124,7 @@ fn a_file_system_without_maps_is_refused_at_once() {
     let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     klog.args(["serve", "--listen", "127.0.0.1:0"]).current_dir(system.0.path()).env("LD_PRELOAD", system.library());
     let output = klog.timeout(LONG / 4).output().unwrap();
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("maps no files"), "{output:?}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("does not support mmap"), "{output:?}");
 }
 
 /// The second would take the first one's folder, and to delete one would delete the other.
@@ -136,7 +136,7 @@ fn topics_differ_by_more_than_case_where_the_file_system_does_not_tell_that() {
     for names in [&["orders", "Orders"][..], &["ORDERS"]] {
         let output = klog(&node, &[&["topic", "create"], names].concat(), b"");
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(output.status.code() == Some(1) && said.contains("does not tell upper from lower case"), "{said}");
+        assert!(output.status.code() == Some(1) && said.contains("is case-insensitive"), "{said}");
     }
     ok(&node, &["topic", "create", "orders", "--if-not-exists"], b"");
     ok(&Node::start(), &["topic", "create", "orders", "Orders"], b"");
@@ -291,7 +291,9 @@ fn a_leader_whose_sync_hangs_has_others_lead() {
     system.refuse(&call, HANGS);
     let mut to = trio.raw(hung);
     let waiting = std::thread::spawn(move || produce(&mut to, "t", 1, b"a"));
-    until("it says so", LONG, || trio.place.cluster(&format!("logs {hung}")).stdout.contains("gives errors, or hangs").then_some(()));
+    until("it says so", LONG, || {
+        trio.place.cluster(&format!("logs {hung}")).stdout.contains("is returning errors or stalling").then_some(())
+    });
     trio.comes_to(a, "t", "the others go on", isr_is(&[a, b]));
     system.allow(&call);
     waiting.join().unwrap();
@@ -307,7 +309,7 @@ fn errors_take_no_node_out_where_that_helps_nobody_and_never_a_second_one() {
         trio.create(name, replicas, &[]);
     }
     [a, b, c].iter().for_each(|id| system.refuse(&format!("pwritev.{}", trio.of(*id, "pid")), Errno::EIO));
-    let has_faltered = |id: i32| trio.place.cluster(&format!("logs {id}")).stdout.contains("gives errors, or hangs");
+    let has_faltered = |id: i32| trio.place.cluster(&format!("logs {id}")).stdout.contains("is returning errors or stalling");
     let refusal_by = |id, name| {
         assert_eq!(trio.produce(c, "alone", 1, b"x"), ErrorCode::KafkaStorageError);
         trio.produce(id, name, 1, b"x")

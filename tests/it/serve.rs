@@ -84,7 +84,7 @@ fn a_node_that_cannot_say_where_it_is_serves_all_the_same() {
     let listed = Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", address, "topic", "list"]).output().unwrap();
     node.kill().unwrap();
     node.wait().unwrap();
-    assert!(told.contains("writing to stdout") && listed.status.success(), "{told}{listed:?}");
+    assert!(told.contains("cannot write to stdout") && listed.status.success(), "{told}{listed:?}");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn settings_that_could_not_hold_are_refused() {
         (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
         (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "klog has no com.example"),
         (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT is to speak SASL_SSL"),
-        (&["max.connections.per.ip=0"], "lets no address in"),
+        (&["max.connections.per.ip=0"], "allows at least one address"),
         (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
     ] {
         let mut arguments = vec!["--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()];
@@ -339,7 +339,7 @@ fn a_node_that_cannot_write_everything_down_says_so() {
     fs::rename(node.data(), folder.path().join("away")).unwrap();
     let (status, _) = node.stop();
     assert_eq!(status.code(), Some(1));
-    assert!(node.stderr().contains("without writing everything down"), "{}", node.stderr());
+    assert!(node.stderr().contains("without flushing all data"), "{}", node.stderr());
 }
 
 #[test]
@@ -366,10 +366,10 @@ fn a_compaction_that_keeps_failing_is_told() {
     fs::write(&in_the_way, "").unwrap();
     send();
     let says = |words: &str| until(words, LONG, || node.stderr().contains(words).then_some(()));
-    says(&format!("compaction fails and is tried again: {}", in_the_way.display()));
+    says(&format!("compaction failed and will be retried: {}", in_the_way.display()));
     fs::remove_file(&in_the_way).unwrap();
-    says("compaction works again");
-    assert_eq!(node.stderr().matches("compaction fails").count(), 1);
+    says("compaction has recovered");
+    assert_eq!(node.stderr().matches("compaction failed").count(), 1);
 }
 
 /// Its length would not fit the two bytes that such a version has for it.

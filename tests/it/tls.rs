@@ -79,7 +79,7 @@ fn brokers_behind_tls_are_believed_when_somebody_vouches_for_them() {
     check("localhost", false, &[&format!("ssl.ca.location={}", pem("client"))], "UnknownIssuer");
     // One that nobody vouches for is believed when it was given to us itself.
     check("self-signed", false, &[&format!("ssl.ca.location={}", pem("self-signed"))], "");
-    check("self-signed", false, &[&authorities], "vouches for itself: -X ssl.ca.location");
+    check("self-signed", false, &[&authorities], "is self-signed: to trust it, pass a copy with -X ssl.ca.location");
     check("broker", false, &[&authorities], "not valid for name");
     check("broker", false, &[&authorities, "ssl.endpoint.identification.algorithm=none"], "");
     check("broker", false, &["enable.ssl.certificate.verification=false"], "");
@@ -102,7 +102,8 @@ fn a_client_that_is_trusted_itself_vouches_for_nobody() {
     let own = format!("ssl.keystore.location={}", key_store(folder.path(), "localhost"));
     let trusted = format!("ssl.truststore.location={}", trusted.display());
     let node = Node::start_with(&["--set", &own, "--set", &trusted, "--set", "ssl.client.auth=required"]);
-    for (name, key, told) in [("client", "client", ""), ("old", "localhost", ""), ("forged", "localhost", "does not take our certificate")]
+    for (name, key, told) in
+        [("client", "client", ""), ("old", "localhost", ""), ("forged", "localhost", "requires a trusted client certificate")]
     {
         let (certificate, key) =
             (format!("ssl.certificate.location={}", pem(name)), format!("ssl.key.location={}", pem(&format!("{key}-key"))));
@@ -167,7 +168,7 @@ fn a_node_speaks_tls_itself() {
     said(&read, "");
     assert!(read.stdout == lines.as_bytes(), "{} of {} bytes", read.stdout.len(), lines.len());
     said(&klog(&node, &["security.protocol=SASL_PLAINTEXT", "sasl.username=admin"], &["topic", "list"], ""), "SASL_SSL");
-    said(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "does it want a login");
+    said(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "may require SASL");
     // A certificate that is renewed counts from the next connection on.
     key_store(folder.path(), "broker");
     said(&klog(&node, &admin, &["topic", "list"], ""), "not valid for name");
@@ -196,16 +197,16 @@ fn nothing_is_sent_in_clear_to_a_broker_that_was_written_as_a_secure_one() {
         command.env("XDG_CONFIG_HOME", home.path()).args(words.split(' ')).args(["-X", &authorities]);
         said(&command.timeout(LONG).output().unwrap(), told);
     };
-    check(&format!("topic list -b kafka+ssl://{at}"), "speak no TLS");
-    check(&format!("topic list -b SASL_PLAINTEXT://127.0.0.1:1,SASL_SSL://{at}"), "speak no TLS");
+    check(&format!("topic list -b kafka+ssl://{at}"), "may not use TLS");
+    check(&format!("topic list -b SASL_PLAINTEXT://127.0.0.1:1,SASL_SSL://{at}"), "may not use TLS");
     check(&format!("topic list -b INTERNAL://{at}"), "");
     check(&format!("profile set p -b SSL://{at} -X security.protocol=PLAINTEXT"), "");
-    check(&format!("topic list --profile p -b {at}"), "speak no TLS");
+    check(&format!("topic list --profile p -b {at}"), "may not use TLS");
     check("topic list --profile p -X security.protocol=PLAINTEXT", "");
     // That holds for a login too, and for no other brokers.
     check("profile set other -b SSL://h:1 -X security.protocol=PLAINTEXT", "");
     check(&format!("topic list --profile other -b {at}"), "");
-    check(&format!("topic list --profile other -b SASL_PLAINTEXT://{at}"), "asks for a login");
+    check(&format!("topic list --profile other -b SASL_PLAINTEXT://{at}"), "requires SASL credentials");
 }
 
 /// Clients are not sent to an address that the certificate does not name.
@@ -242,7 +243,7 @@ fn a_certificate_says_who_a_client_is() {
     said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "");
     until("the node says so", LONG, || node.stderr().contains("the certificates from before serve on").then_some(()));
     std::fs::copy(pem("self-signed"), &trusted).unwrap();
-    said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "does not take our certificate");
+    said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "requires a trusted client certificate");
     for (setting, told) in [
         ("ssl.keystore.location=/no/such", "/no/such"),
         ("ssl.keystore.type=PKCS11", "klog reads PEM, PKCS12 and JKS"),
@@ -270,7 +271,7 @@ fn node_and_client_take_the_stores_that_java_has() {
         (stores("client.jks", "trust.jks"), ""),
         (stores("client.p12", "trust.p12"), ""),
         (in_text.map(|(key, name)| inline(key, name)).concat(), ""),
-        (stores("client-openssl.p12", "trust.p12"), "client-openssl.p12: ssl.keystore.password is not its password"),
+        (stores("client-openssl.p12", "trust.p12"), "client-openssl.p12: wrong ssl.keystore.password"),
     ] {
         std::fs::write(&client, properties + "security.protocol=SSL").unwrap();
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));

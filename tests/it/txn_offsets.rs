@@ -184,12 +184,12 @@ fn a_member_with_a_timeout_does_not_wait_for_ever_for_positions_that_a_transacti
     assert_eq!(stage(&mut conn, 5, &by, 5), ErrorCode::None);
     let output = klog(&node, &["consume", TOPIC, "-g", GROUP, "--timeout", "1s", "-X", "default.api.timeout.ms=7000"], b"");
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("has not told its positions yet") && stderr.contains("UNSTABLE_OFFSET_COMMIT"), "{stderr}");
+    assert!(stderr.contains("waiting for the group's committed offsets") && stderr.contains("UNSTABLE_OFFSET_COMMIT"), "{stderr}");
     assert_eq!(output.status.code(), Some(1));
     // Nor does it take that time for the end of the records.
     ok(&node, &["produce", TOPIC], lines(0..=5).as_bytes());
     let mut member = Following::start(&node, &[TOPIC, "-g", GROUP, "--timeout", "4s"]);
-    hears(&mut member, "has not told its positions yet");
+    hears(&mut member, "waiting for the group's committed offsets");
     assert_eq!(end(&mut conn, &by, true), ErrorCode::None);
     member.expect("5\n");
 }

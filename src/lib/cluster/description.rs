@@ -369,7 +369,7 @@ mod tests {
             ("topics:\n  a:\n    configs:\n      x: [1]\n", "line 4", "one value"),
             ("topic:\n  a: {}\n", "line 1", "unknown field `topic`"),
             ("topics:\n\ta\n", "line 2", ""),
-            ("sasl.password=s3cret\n", "line 1", "found a text"),
+            ("sasl.password=s3cret\n", "line 1", "found a string"),
         ] {
             let error = declared_topics(text).unwrap_err();
             assert!(error.contains(line) && error.contains(told) && !error.contains("s3cret"), "{text:?}: {error}");

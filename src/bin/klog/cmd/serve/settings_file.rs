@@ -132,7 +132,7 @@ mod tests {
             ("wrong: 3\n  a.password s3cret\n", "'3 a.password…: write a colon"),
             ("# the password has moved\na.password:\n", "a.password has no value"),
             ("my key:\n", "my key has no value"),
-            ("secret=s3cret\n", ": found a text, expected a mapping"),
+            ("secret=s3cret\n", ": found a string, expected a mapping"),
         ] {
             let error = check(text).expect_err(text);
             assert!(error.contains(words) && !error.contains("s3cret"), "{text:?}: {error}");
