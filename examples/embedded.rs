@@ -1,4 +1,4 @@
-//! A broker inside of a Rust program: it takes a port that is free, a producer and a consumer talk to it, and it goes away again.
+//! Embeds a broker in a Rust program, on a free port, and uses it with a producer and a consumer.
 //!
 //!     cargo run --example embedded
 
@@ -10,13 +10,13 @@ use klog::broker::{Server, ServerConfig};
 use klog::client::{Client, ClientConfig, Consumer, Event, NewRecord, NewTopic, Position, Producer};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
-/// Starts a broker, stores three records and reads them again.
+/// Starts a broker, produces three records and consumes them.
 #[tokio::main]
 pub async fn main() -> Result<(), Box<dyn Error>> {
-    let folder = tempfile::tempdir()?;
-    let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: folder.path().join("data"), ..ServerConfig::default() };
+    let directory = tempfile::tempdir()?;
+    let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
     let server = Server::start(config).await?;
-    println!("a broker on {}", server.address());
+    println!("broker listening on {}", server.address());
 
     let client = Client::connect(ClientConfig::new(&server.address().to_string())).await?;
     let topic = TopicName::new("greetings")?;
@@ -25,7 +25,7 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
         outcome?;
     }
 
-    // The outcome of each record comes back from `send`; `push` and the callback of `Producer::new` are for many of them.
+    // `send` waits for each acknowledgement. For throughput, use `push` with the delivery callback of `Producer::new`.
     let producer = Producer::new(&client, |_| {});
     let mut writer = producer.topic(&topic).await?;
     for word in ["hello", "from", "inside"] {
@@ -48,7 +48,7 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
             }
             Some(Event::Failed { error, .. }) => return Err(error.into()),
             Some(_) => {}
-            None => return Err("nothing came for ten seconds".into()),
+            None => return Err("no records received for 10 s".into()),
         }
     }
     println!("read: {}", words.join(" "));

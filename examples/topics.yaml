@@ -1,4 +1,4 @@
-# Topics as they shall be: `klog topic apply -f topics.yaml` shows and does what differs, `--prune` also takes away what is not named here.
+# Apply with `klog topic apply -f topics.yaml`. With --prune, topics and configs that are not listed here are deleted.
 topics:
   orders:
     partitions: 6
@@ -11,4 +11,4 @@ topics:
     configs:
       retention.ms: 86400000
       compression.type: zstd
-  audit: {} # whatever the cluster's defaults are
+  audit: {} # uses the broker defaults
