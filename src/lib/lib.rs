@@ -10,6 +10,7 @@ pub mod group;
 pub mod inspect;
 pub mod log;
 pub mod os;
+mod partition;
 pub mod raft;
 pub mod replica;
 #[cfg(test)]

@@ -1,245 +1,85 @@
-//! One partition on this node: its log and its rules under one lock, and everybody who waits for it.
-//! Executes what the core asks for; must never decide who may write or how far records are committed.
+//! One partition on this broker: the partition driver behind a mutex, and the requests that wait for it.
 //!
-//! Whoever appends drives the partition in place, on its own task: nothing is queued. What takes long (syncing, readying the next window)
-//! is a job that runs on a blocking thread and takes the lock again to report.
+//! Requests call the driver inline on their own task. Slow work, such as a flush, runs without the lock and takes it again to apply its
+//! result. A panic under the lock takes the partition offline for the rest of the process.
+
+mod maintenance;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
-use crate::log::{
-    AppendError, Appended, Log, LogConfig, LogError, ReadBounds, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules,
-    VerificationGuard,
-};
-use crate::replica::{Acks, Assignment, Effect, Event, IsrAnswer, Outcome, Refusal, Replica, ReplicaRules, Ticket};
+use crate::log::{AppendError, Log, LogConfig, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard};
+use crate::partition::{AppendParams, Driver, IsrProposal, Observer, StorageEvent};
+use crate::replica::{Acks, Assignment, CopyAsk, IsrAnswer, Outcome, Refusal, Replica, Ticket};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, ProducerStamp};
 
 use super::faults::Faults;
 use super::notices::Work;
-use super::replication::{IsrProposal, IsrProposals};
+use super::replication::IsrProposals;
 use super::watch::{Watch, Watches};
 
-mod ask;
-mod follow;
-mod throttled;
-mod upkeep;
+pub use crate::partition::{
+    Copied, CopyError, Copying, DeleteRecordsError, Heard, Isolation, Look, Marks, PartitionReadError, ReadAsk, ReadGot, Reader,
+    WriteError, Written,
+};
 
-pub use ask::{Copying, Isolation, Look, ReadAsk, ReadGot, Reader};
-pub use follow::{Copied, CopyError, Heard};
-use upkeep::Chores;
-
-/// One partition on this node.
+/// One partition replica on this broker.
 #[derive(Debug)]
 pub struct Partition {
     tp: TopicPartition,
     topic_id: TopicId,
-    state: Mutex<State>,
-    /// What a producer's batch must be like; beside the lock, so that batches are checked without it.
+    driver: Mutex<Driver<BrokerObserver>>,
+    /// Outside the driver's lock, so that batches are validated without it.
     rules: RwLock<Arc<ValidateRules>>,
-    /// Wakes who syncs the closed segments of all partitions.
+    /// Wakes the task that flushes the closed segments of all partitions.
     rolled: Arc<Notify>,
     /// See [`Partition::flush_turn`].
     flushing: tokio::sync::Mutex<()>,
-    faults: Arc<Faults>,
-}
-
-#[derive(Debug)]
-struct State {
-    /// `None` once it is closed or deleted.
-    log: Option<Log>,
-    replica: Replica,
-    /// Whether the log may be from before the partition was taken away; that is settled once it has a leader ([`Partition::assigned_as_newcomer`]).
-    may_be_outdated: bool,
-    /// Consumers' fetches that wait for committed records.
-    fetches: Watches,
-    /// Replicas' fetches that wait for any.
-    copies: Watches,
-    /// Producers that wait for replicas.
-    producers: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
-    tickets: u64,
-    effects: Vec<Effect>,
-    /// Who is to be woken when what was gathered is written.
-    due: Due,
-    /// Where proposals to the controller go.
-    proposals: Arc<IsrProposals>,
-}
-
-#[derive(Debug, Default)]
-struct Due {
-    fetches: bool,
-    copies: bool,
-}
-
-/// Why the partition did not take a batch.
-#[derive(Debug, thiserror::Error)]
-pub enum WriteError {
-    /// This node may not, or not now.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// The log does not take it.
-    #[error(transparent)]
-    Append(#[from] AppendError),
-    /// The partition is being closed or deleted.
-    #[error("the partition is gone")]
-    Gone,
-}
-
-/// Why nothing was read.
-#[derive(Debug, thiserror::Error)]
-pub enum PartitionReadError {
-    /// This node may not, or not now.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// The log has nothing there.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// The reader's last epoch is none that this log knows.
-    #[error("leader epoch {epoch} is not known")]
-    EpochUnknown {
-        /// As asked.
-        epoch: LeaderEpoch,
-    },
-    /// The partition is being closed or deleted.
-    #[error("the partition is gone")]
-    Gone,
-}
-
-/// A batch that was taken.
-#[derive(Debug)]
-pub struct Written {
-    /// Where it stands.
-    pub appended: Appended,
-    /// Where the log begins.
-    pub log_start: Offset,
-    /// Under which leadership.
-    pub epoch: LeaderEpoch,
-    /// Whether every replica in sync has it already.
-    pub committed: bool,
-    /// Whether `flush.messages` asks for a sync before the answer.
-    pub needs_flush: bool,
-}
-
-impl Written {
-    /// Whether its answer has to wait, for the disk or for other replicas.
-    pub fn must_wait(&self, acks: Acks) -> bool {
-        self.needs_flush || (acks == Acks::All && !self.committed)
-    }
-
-    /// The offset after its last record.
-    pub fn end(&self) -> Offset {
-        self.appended.last.next()
-    }
-}
-
-/// The marks of a partition at one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
-    /// Where the log begins.
-    pub log_start: Offset,
-    /// How far records are committed.
-    pub high_watermark: Offset,
-    /// How far transactions have ended.
-    pub last_stable: Offset,
-    /// Where the next record goes.
-    pub log_end: Offset,
-    /// The leader's epoch.
-    pub leader_epoch: LeaderEpoch,
-    /// The newest epoch that wrote here.
-    pub latest_epoch: Option<LeaderEpoch>,
 }
 
 impl Partition {
-    /// A partition over an open log. `rolled` is told when it has closed segments that are not on the disk, `faults` why it cannot be written.
+    /// Wraps an open log. `rolled` is notified when closed segments need a flush; `faults` receives storage errors.
     pub(super) fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>, faults: Arc<Faults>) -> Partition {
-        let rules = log.config().rules(true);
-        let (tp, topic_id) = (log.tp().clone(), log.topic_id());
-        let (fetches, copies, effects) = (Watches::default(), Watches::default(), Vec::new());
-        let state = State {
-            may_be_outdated: true,
-            log: Some(log),
-            replica,
-            fetches,
-            copies,
-            producers: BTreeMap::new(),
-            tickets: 0,
-            effects,
-            due: Due::default(),
-            proposals,
-        };
+        let (consumers, followers) = (Watches::default(), Watches::default());
+        let observer = BrokerObserver { consumers, followers, producers: BTreeMap::new(), last_ticket: 0, proposals, faults };
         Partition {
-            tp,
-            topic_id,
-            state: Mutex::new(state),
-            rules: RwLock::new(Arc::new(rules)),
+            tp: log.tp().clone(),
+            topic_id: log.topic_id(),
+            rules: RwLock::new(Arc::new(log.config().rules(true))),
+            driver: Mutex::new(Driver::new(log, replica, observer)),
             rolled,
             flushing: tokio::sync::Mutex::default(),
-            faults,
         }
     }
 
-    /// Which one it is.
+    /// Returns the topic name and partition index.
     pub fn tp(&self) -> &TopicPartition {
         &self.tp
     }
 
-    /// Which life of its topic it belongs to.
+    /// Returns the topic id.
     pub fn topic_id(&self) -> TopicId {
         self.topic_id
     }
 
-    /// What a batch must be like.
+    /// Returns the config for validating produced batches.
     pub fn rules(&self) -> Arc<ValidateRules> {
         Arc::clone(&self.rules.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// A panic while the lock was held is a broken invariant of ours; the process aborts on it where that matters, and a lock that
-    /// survived one is as good as any other.
-    ///
-    /// Whoever takes the lock finds everything written that has an offset.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        let mut state = self.lock_to_append();
-        // A log that fails here takes nothing more, and `publish` tells those whose batches they were.
-        if let Err(error) = state.publish() {
-            self.faults.failed(&self.tp, Work::Write, &error);
-        }
-        state
-    }
-
-    /// Tells the operator where it was the system that refused: a producer gets a code that does not say why, and of a follower nobody hears.
-    fn note_failure(&self, what: Work, error: &AppendError) {
-        if let AppendError::Io(error) = error {
-            self.faults.failed(&self.tp, what, error);
-        }
-    }
-
-    fn lock_to_append(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Appends a checked batch.
+    /// Appends a validated batch.
     pub fn append(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
         self.append_under(None, batch, acks, tick, now)
     }
 
-    /// Appends a checked batch behind which others are known to come at once: it may be written together with them. The caller has to
-    /// [`Partition::publish`] before it answers.
-    pub fn gather(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
-        self.write(None, batch, acks, (tick, now), true)
-    }
-
-    /// Writes what was gathered, by whomever.
-    pub fn publish(&self) -> Result<(), AppendError> {
-        match &self.lock().log {
-            Some(log) if log.is_poisoned() => Err(AppendError::Poisoned),
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    /// Appends a checked batch, where this node leads under that epoch: for whoever knows only what was written in it.
+    /// Like [`Partition::append`], but fails if `epoch` is set and is not the current leader epoch.
     pub fn append_under(
         self: &Arc<Self>,
         epoch: Option<LeaderEpoch>,
@@ -248,238 +88,147 @@ impl Partition {
         tick: Tick,
         now: WallMs,
     ) -> Result<Written, WriteError> {
-        self.write(epoch, batch, acks, (tick, now), false)
+        self.append_with(batch, AppendParams { epoch, acks, may_buffer: false }, tick, now)
     }
 
-    fn write(
-        self: &Arc<Self>,
-        epoch: Option<LeaderEpoch>,
-        batch: &ValidBatch,
-        acks: Acks,
-        (tick, now): (Tick, WallMs),
-        more: bool,
-    ) -> Result<Written, WriteError> {
-        let mut guard = self.lock_to_append();
-        let state = &mut *guard;
-        state.replica.lead(epoch)?;
-        let epoch = state.replica.admit(acks)?;
-        let log = state.log.as_mut().ok_or(WriteError::Gone)?;
-        let segments_count = log.segments_count();
-        // The last one is written with those that were gathered before it.
-        let together = more || log.has_gathered();
-        let appended = if together { log.gather_as_leader(batch, epoch, now) } else { log.append_as_leader(batch, epoch, now) };
-        let appended = appended.inspect_err(|error| self.note_failure(Work::Write, error))?;
-        let needs_flush = log.flush_due(now);
-        // A batch that is sent again stands in the log, and no sync can vouch for it any more.
-        if needs_flush && log.is_poisoned() {
-            return Err(AppendError::Poisoned.into());
-        }
-        if !appended.duplicate {
-            let end = log.end();
-            state.due.copies = true;
-            state.step(tick, Event::Appended { end });
-        }
-        if !more {
-            state.publish().map_err(AppendError::from).inspect_err(|error| self.note_failure(Work::Write, error))?;
-        }
-        let log = state.log.as_mut().ok_or(WriteError::Gone)?;
-        let log_start = log.start();
-        let chores = Chores::after_append(log, segments_count, now);
-        let committed = state.replica.is_committed(appended.last.next());
-        drop(guard);
-        self.begin(chores);
-        Ok(Written { appended, log_start, epoch, committed, needs_flush })
+    /// Like [`Partition::append`], but may buffer the batch to write it together with the following ones.
+    /// No response may be sent until [`Partition::publish`] has succeeded.
+    #[doc(alias = "append_buffered")]
+    pub fn gather(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+        self.append_with(batch, AppendParams { epoch: None, acks, may_buffer: true }, tick, now)
     }
 
-    /// Whether this node leads, and its log does not have what a producer has sent before that batch.
+    fn append_with(&self, batch: &ValidBatch, params: AppendParams, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+        let (written, jobs) = self.lock_for_append().append(batch, params, tick, now)?;
+        self.spawn(jobs);
+        Ok(written)
+    }
+
+    /// Writes the buffered appends of all connections. Fails if any of them may have been lost.
+    #[doc(alias = "write_buffered")]
+    pub fn publish(&self) -> Result<(), AppendError> {
+        let has_failed = self.lock().log().map_or_else(|| self.has_panicked(), Log::is_poisoned);
+        if has_failed { Err(AppendError::Poisoned) } else { Ok(()) }
+    }
+
+    /// Returns whether this broker is the leader and lacks an earlier batch of this batch's producer.
     pub fn misses_before(&self, batch: &BatchHeader) -> bool {
-        let state = self.lock();
-        state.replica.lead(None).is_ok() && state.log.as_ref().is_some_and(|log| !log.has_all_before(batch))
+        let driver = self.lock();
+        driver.replica().lead(None).is_ok() && driver.log().is_some_and(|log| !log.has_all_before(batch))
     }
 
-    /// What a producer has to show before it writes here in a transaction: see [`Log::begin_verification`].
+    /// Starts verifying that a producer's transaction includes this partition. See [`Log::begin_verification`].
     pub fn begin_verification(&self, by: ProducerStamp, begins_at_zero: bool, now: WallMs) -> Result<TxnProof, WriteError> {
-        let mut state = self.lock();
-        state.replica.lead(None)?;
-        let log = state.log.as_mut().ok_or(WriteError::Gone)?;
-        Ok(log.begin_verification(by, begins_at_zero, now)?)
+        self.lock().begin_verification(by, begins_at_zero, now)
     }
 
-    /// The transaction's coordinator said no.
+    /// Cancels a verification that the transaction coordinator rejected.
     pub fn end_verification(&self, by: ProducerStamp, guard: VerificationGuard) {
-        if let Some(log) = &mut self.lock().log {
-            log.end_verification(by, guard);
-        }
+        self.lock().end_verification(by, guard);
     }
 
-    /// What became of the ISR that this leader proposed.
-    pub fn isr_answered(&self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, answer: IsrAnswer) {
-        let mut state = self.lock();
-        state.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer });
-        // Who caught up meanwhile is proposed when its next fetch reads this partition.
-        state.copies.mark();
-    }
-
-    /// The process of another node is dead.
-    pub fn died(&self, tick: Tick, id: BrokerId) {
-        self.lock().step(tick, Event::Died(id));
-    }
-
-    /// Whether this node is cut off from the rest of the cluster.
-    pub fn cut_off(&self, tick: Tick, cut_off: bool) {
-        let mut state = self.lock();
-        state.step(tick, Event::CutOff(cut_off));
-        // Readers ask elsewhere as well.
-        state.wake();
-    }
-
-    /// Lets time pass, where that is due. Returns when it is due next.
-    pub fn ring(&self, tick: Tick) -> Option<Tick> {
-        let mut state = self.lock();
-        if state.replica.next_deadline().is_some_and(|at| at <= tick) {
-            state.step(tick, Event::Timer);
-        }
-        state.replica.next_deadline()
-    }
-
-    /// Waits until everything below `upto` is committed under the leadership in which it was seen in the log, no longer than until `deadline`.
-    /// The wait begins with this call: what comes of it is kept for whenever it is looked at.
+    /// Waits until the records below `upto`, which were in the log during `epoch`, are committed, or until `deadline`.
+    /// The wait starts with this call, not when the future is first polled.
     pub fn committed(&self, upto: Offset, epoch: LeaderEpoch, tick: Tick, deadline: Tick) -> impl Future<Output = Outcome> {
         let (sender, mut receiver) = oneshot::channel();
-        let mut state = self.lock();
-        state.tickets += 1;
-        let ticket = Ticket(state.tickets);
-        state.producers.insert(ticket, sender);
-        state.step(tick, Event::Await { ticket, upto, epoch, deadline });
-        if state.log.is_none() {
-            // It has left this node, and nothing more will be committed here, nor heard of its leader.
-            state.producers.remove(&ticket);
-        }
+        let mut driver = self.lock();
+        driver.observer.last_ticket += 1;
+        let ticket = Ticket(driver.observer.last_ticket);
+        driver.observer.producers.insert(ticket, sender);
+        driver.await_commit(tick, ticket, upto, epoch, deadline);
+        drop(driver);
         let until = tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
         async move {
             if let Ok(outcome) = tokio::time::timeout_at(until, &mut receiver).await {
                 return outcome.unwrap_or(Outcome::LeaderChanged);
             }
-            self.lock().step(deadline, Event::Timer);
+            self.ring(deadline);
             receiver.await.unwrap_or(Outcome::LeaderChanged)
         }
     }
 
-    /// Where a reader finds what it asks for.
+    /// Serves a fetch. Returns a file region and copies no records.
     pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
-        let mut state = self.lock();
-        let got = Partition::read_under(&mut state, ask);
-        state.has_read(Offset::new(ask.from).unwrap_or(Offset::ZERO));
-        got
+        self.lock().fetch(ask)
     }
 
-    fn read_under(state: &mut State, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
-        match ask.by {
-            Reader::Consumer => state.replica.serve(None, ask.any_replica, ask.epoch)?,
-            Reader::Claims(id) => state.replica.serve(Some(id), ask.any_replica, ask.epoch)?,
-            Reader::Replica(by) => state.replica.follower(by.id, by.broker_epoch).and_then(|()| state.replica.lead(ask.epoch))?,
-        };
-        let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-        let (start, end) = (log.start(), log.end());
-        let from = Offset::new(ask.from).ok_or(ReadError::OutOfRange { from: Offset::ZERO, start, end })?;
-        if let Some(asked) = ask.last_epoch {
-            let known = state.end_of_epoch(log, asked).ok_or(PartitionReadError::EpochUnknown { epoch: asked })?;
-            if known.0 < asked || known.1 < from {
-                return Ok(state.got(log, Some(known)));
-            }
-        }
-        if let Reader::Replica(Copying { id: by, broker_epoch, log_start, look: Look::First { at } }) = ask.by
-            && start <= from
-        {
-            // Before the read, so that the answer has the mark which this very fetch may have moved.
-            state.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
-        }
-        let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-        let mut got = state.got(log, None);
-        let upper = match (ask.by, ask.isolation) {
-            (Reader::Replica(_), _) => end,
-            (Reader::Consumer | Reader::Claims(_), Isolation::Uncommitted) => got.high_watermark,
-            (Reader::Consumer | Reader::Claims(_), Isolation::Committed) => got.last_stable,
-        };
-        let ReadAsk { bytes_max, first_batch_always, source, .. } = *ask;
-        let is_for_consumer = !matches!(ask.by, Reader::Replica(_));
-        let batches = log.read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })?;
-        (got.slice, got.has_more) = (batches.slice, batches.has_more);
-        if ask.isolation == Isolation::Committed {
-            got.aborted = Some(match &got.slice {
-                Some(slice) => log.aborted_in(slice, batches.from, upper)?,
-                None => Vec::new(),
-            });
-        }
-        Ok(got)
+    /// Copies at least one committed batch at or after `from`; `None` at the high watermark.
+    pub fn read_copy(&self, from: Offset, bytes_max: usize) -> Result<Option<Bytes>, PartitionReadError> {
+        let slice = self.lock().read_below_high_watermark(from, bytes_max)?;
+        let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
+        Ok(bytes.map(Bytes::from))
     }
 
-    /// Tells `watch` whenever that reader may get another answer than before, for as long as somebody holds it.
+    /// Notifies `watch`, until it is dropped, whenever this reader's fetch result may have changed.
     pub(super) fn watch(&self, by: Reader, watch: &Arc<Watch>) {
-        let mut state = self.lock();
+        let mut driver = self.lock();
         match by {
-            Reader::Consumer | Reader::Claims(_) => state.fetches.add(watch),
-            Reader::Replica(_) => state.copies.add(watch),
+            Reader::Consumer | Reader::Claims(_) => driver.observer.consumers.add(watch),
+            Reader::Replica(_) => driver.observer.followers.add(watch),
         }
     }
 
-    /// Who leads, and since which epoch.
+    /// Returns the leader and its epoch.
     pub fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
-        let state = self.lock();
-        let assignment = state.replica.assignment();
-        Some((assignment.leader?, assignment.leader_epoch))
+        let driver = self.lock();
+        let assignment = driver.replica().assignment();
+        Some((assignment.leader.filter(|_| !self.has_panicked())?, assignment.leader_epoch))
     }
 
-    /// Whether the end of what is committed may be told, by a leader: see [`Replica::mark_is_settled`].
+    /// Fails while a new leader's high watermark may be behind the previous leader's. See [`Replica::mark_is_settled`].
     pub fn mark_is_settled(&self) -> Result<(), Refusal> {
-        self.lock().replica.mark_is_settled()
+        self.lock().replica().mark_is_settled()
     }
 
-    /// The marks, for a caller that knows this leader epoch, where it says one.
+    /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
+    #[doc(alias = "offsets")]
     pub fn marks(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
-        let state = self.lock();
-        state.replica.lead(epoch)?;
-        let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-        Ok(state.marks(log))
+        self.lock().leader_offsets(epoch)
     }
 
-    /// The marks as this replica knows them, whoever leads.
+    /// Like [`Partition::marks`], but also succeeds on a follower.
     pub fn marks_of_any(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
-        let state = self.lock();
-        state.replica.known(epoch)?;
-        let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-        Ok(state.marks(log))
+        self.lock().local_offsets(epoch)
     }
 
-    /// How far records are committed, as far as this node knows.
+    /// Returns this replica's high watermark.
     pub fn high_watermark(&self) -> Offset {
-        self.lock().replica.high_watermark()
+        self.lock().replica().high_watermark()
     }
 
-    /// See [`Replica::is_below_min`].
+    /// Returns whether the ISR is smaller than `min.insync.replicas`.
     pub fn is_below_min(&self) -> bool {
-        self.lock().replica.is_below_min()
+        self.lock().replica().is_below_min()
     }
 
-    /// See [`Replica::has`].
+    /// Returns whether the follower's log includes the offset, according to its last fetch.
     pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
-        self.lock().replica.has(follower, at)
+        self.lock().replica().has(follower, at)
     }
 
-    /// Asks the log something, whoever leads.
-    pub fn with_log<R>(&self, ask: impl FnOnce(&Log) -> R) -> Option<R> {
-        self.lock().log.as_ref().map(ask)
+    /// Returns whether this broker, `me`, throttles replication to `follower` (KIP-73). In-sync replicas are never throttled.
+    pub fn is_throttled(&self, me: BrokerId, follower: BrokerId) -> bool {
+        let driver = self.lock();
+        let Some(log) = driver.log() else { return false };
+        let topic = &log.config().topic;
+        let throttled = if me == follower { &topic.follower_throttled } else { &topic.leader_throttled };
+        throttled.contains(self.tp.partition, me) && !driver.replica().assignment().isr.contains(&follower)
     }
 
-    /// The same for what may lie on the disk. Blocks while that is loaded, without the lock.
-    pub fn look_up<R>(&self, ask: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
+    /// Runs `query` under the lock, on any replica. Returns `None` if the partition is offline.
+    pub fn with_log<R>(&self, query: impl FnOnce(&Log) -> R) -> Option<R> {
+        self.lock().log().map(query)
+    }
+
+    /// Like [`Partition::with_log`], for data that may not be in the page cache. Blocks, without the lock, while that is loaded.
+    pub fn look_up<R>(&self, query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
         let mut loads_count = 0;
         loop {
-            match self.with_log(|log| ask(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
-                // What cannot be loaded is found out by the last try.
+            match self.with_log(|log| query(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
+                // If loading keeps failing, the last attempt reads the disk itself and returns the error.
                 Err(ReadError::OnDisk(missing)) => drop(missing.load()),
                 found => {
-                    self.lock().has_read(Offset::ZERO);
+                    self.lock().release_files(Offset::ZERO);
                     return Ok(found?);
                 }
             }
@@ -487,208 +236,200 @@ impl Partition {
         }
     }
 
-    /// The largest epoch not above `epoch` and its end, as the leader knows it (KIP-101).
+    /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101). `known` is the caller's current leader epoch.
     pub fn end_of_epoch(
         &self,
         known: Option<LeaderEpoch>,
         epoch: LeaderEpoch,
     ) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
-        let state = self.lock();
-        state.replica.lead(known)?;
-        let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-        Ok(state.end_of_epoch(log, epoch))
+        let driver = self.lock();
+        driver.replica().lead(known)?;
+        driver.end_of_epoch(epoch)
     }
 
-    /// Raises the log's start; `None` is up to the high watermark. Returns where it begins now.
+    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns it.
     pub fn delete_records(&self, before: Option<Offset>) -> Result<Offset, DeleteRecordsError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
-        state.replica.lead(None)?;
-        let high_watermark = state.replica.high_watermark();
-        let log = state.log.as_mut().ok_or(DeleteRecordsError::Gone)?;
-        let before = before.unwrap_or(high_watermark);
-        if high_watermark < before || before < log.start() {
-            return Err(DeleteRecordsError::OutOfRange { before, start: log.start(), high_watermark });
-        }
-        log.advance_start(before);
-        let start = log.start();
-        // Replicas that wait for records hear of it now.
-        state.wake();
-        Ok(start)
+        self.lock().delete_records(before)
     }
 
-    /// Where the log begins on every replica that is there; `None` while that is not known.
+    /// Returns the smallest log start offset of the live replicas; `None` until all of them have reported one.
     pub fn low_watermark(&self) -> Result<Option<Offset>, DeleteRecordsError> {
-        let state = self.lock();
-        state.replica.lead(None)?;
-        let log = state.log.as_ref().ok_or(DeleteRecordsError::Gone)?;
-        Ok(state.replica.low_watermark(log.start()))
+        self.lock().low_watermark()
     }
 
-    /// A copy of committed batches from `from` on, one at least where there is one; `None` at the high watermark.
-    pub fn read_copy(&self, from: Offset, bytes_max: usize) -> Result<Option<Bytes>, PartitionReadError> {
-        let slice = {
-            let mut state = self.lock();
-            let log = state.log.as_ref().ok_or(PartitionReadError::Gone)?;
-            let slice = log.read(from.max(log.start()), bytes_max, state.replica.high_watermark(), true)?;
-            state.has_read(from);
-            slice
-        };
-        let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
-        Ok(bytes.map(Bytes::from))
+    /// Returns the next replica fetch and the local log start offset; `None` unless this replica follows a leader.
+    #[doc(alias = "next_fetch")]
+    pub fn copy_ask(&self) -> Option<(CopyAsk, Offset)> {
+        self.lock().next_fetch()
     }
 
-    /// The controller decided anew.
+    /// Applies the leader's response to a replica fetch. Blocks briefly if the log must be truncated.
+    #[doc(alias = "handle_fetch_response")]
+    pub fn copied(self: &Arc<Self>, request: &CopyAsk, response: Heard<'_>, tick: Tick, now: WallMs) -> Result<Copied, CopyError> {
+        let (next, jobs) = self.lock().handle_fetch_response(request, response, tick, now)?;
+        self.spawn(jobs);
+        Ok(next)
+    }
+
+    /// Applies the leader, ISR and replica set from the cluster metadata.
     pub fn assigned(&self, tick: Tick, assignment: Assignment) {
-        self.lock().assigned(tick, assignment);
+        self.lock().assign(tick, assignment);
     }
 
-    /// The topic's settings changed.
+    /// [`Partition::assigned`] for a replica that a reassignment is adding. Empties a compacted log that may have missed tombstones,
+    /// and returns whether it did.
+    pub fn assigned_as_newcomer(&self, tick: Tick, now: WallMs, assignment: Assignment) -> bool {
+        self.lock().assign_as_adding_replica(tick, now, assignment)
+    }
+
+    /// Applies a topic config.
     pub fn configure(&self, tick: Tick, config: &Arc<LogConfig>) {
-        let mut state = self.lock();
-        if state.log.as_ref().is_none_or(|log| log.config() == config) {
-            return;
+        let mut driver = self.lock();
+        if driver.configure(tick, config) {
+            *self.rules.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.rules(true));
         }
-        *self.rules.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.rules(true));
-        let rules = ReplicaRules {
-            min_in_sync: config.topic.min_insync_replicas,
-            elects_uncleanly: config.topic.elects_uncleanly,
-            ..state.replica.rules()
-        };
-        if let Some(log) = &mut state.log {
-            log.set_config(Arc::clone(config));
-        }
-        state.step(tick, Event::Rules(rules));
     }
 
-    /// Takes the log out, to be closed or deleted; whoever waits is told.
+    /// Applies the result of the ISR proposal that was made in these epochs.
+    pub fn isr_answered(&self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, answer: IsrAnswer) {
+        self.lock().handle_isr_response(tick, leader_epoch, partition_epoch, answer);
+    }
+
+    /// Records that another broker's process has exited.
+    pub fn died(&self, tick: Tick, id: BrokerId) {
+        self.lock().handle_broker_exit(tick, id);
+    }
+
+    /// Sets whether this broker is isolated from the rest of the cluster.
+    #[doc(alias = "set_isolated")]
+    pub fn cut_off(&self, tick: Tick, cut_off: bool) {
+        self.lock().set_isolated(tick, cut_off);
+    }
+
+    /// Fires the timers that are due and returns the next deadline.
+    #[doc(alias = "handle_timeout")]
+    pub fn ring(&self, tick: Tick) -> Option<Tick> {
+        self.lock().handle_timeout(tick)
+    }
+
+    /// Removes the log so that it can be closed or deleted, and fails all waiting requests.
     pub fn take_log(&self) -> Option<Log> {
-        let mut state = self.lock();
-        state.producers.clear();
-        state.wake();
-        state.log.take()
+        let mut driver = self.lock();
+        driver.observer.producers.clear();
+        driver.take_log()
+    }
+
+    /// Returns whether a thread panicked under the lock. If so, the log needs recovery and its offsets must not be checkpointed.
+    pub(crate) fn has_panicked(&self) -> bool {
+        self.driver.is_poisoned()
+    }
+
+    /// Locks the driver and writes its buffered appends, so that every assigned offset can be read.
+    fn lock(&self) -> DriverGuard<'_> {
+        let mut driver = self.lock_for_append();
+        // A failure poisons the log, and `publish` reports that to the producers of the batches.
+        let _ = driver.write_buffered();
+        driver
+    }
+
+    fn lock_for_append(&self) -> DriverGuard<'_> {
+        DriverGuard { driver: self.lock_or_take_offline(), _check: PanicCheck(self) }
+    }
+
+    /// The only place that takes the mutex, so no caller sees the log after a panic.
+    fn lock_or_take_offline(&self) -> MutexGuard<'_, Driver<BrokerObserver>> {
+        self.driver.lock().unwrap_or_else(|poisoned| {
+            let mut driver = poisoned.into_inner();
+            self.take_offline(&mut driver);
+            driver
+        })
+    }
+
+    /// Drops a possibly half-updated log without flushing or closing it, which leaves its files as a crash would.
+    #[cold]
+    fn take_offline(&self, driver: &mut Driver<BrokerObserver>) {
+        driver.observer.producers.clear();
+        if driver.take_log().is_some() {
+            tracing::error!(partition = %self.tp, "partition is offline after a panic; its log will be recovered at the next start");
+        }
     }
 }
 
-/// Why records were not deleted.
-#[derive(Debug, thiserror::Error)]
-pub enum DeleteRecordsError {
-    /// This node may not.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// Only what is committed and still there can be deleted.
-    #[error("offset {before} lies outside of {start} to {high_watermark}")]
-    OutOfRange {
-        /// As asked.
-        before: Offset,
-        /// The log's start.
-        start: Offset,
-        /// How far records are committed.
-        high_watermark: Offset,
-    },
-    /// The file system said no.
-    #[error(transparent)]
-    Log(#[from] LogError),
-    /// The partition is being closed or deleted.
-    #[error("the partition is gone")]
-    Gone,
+/// Exclusive access to a partition's driver.
+struct DriverGuard<'a> {
+    driver: MutexGuard<'a, Driver<BrokerObserver>>,
+    /// Must be declared after `driver`, so that it is dropped after the mutex is released.
+    _check: PanicCheck<'a>,
 }
 
-impl State {
-    fn assigned(&mut self, tick: Tick, assignment: Assignment) {
-        self.may_be_outdated &= assignment.leader.is_none();
-        if *self.replica.assignment() != assignment {
-            self.step(tick, Event::Assigned(assignment));
-            self.wake();
+impl Deref for DriverGuard<'_> {
+    type Target = Driver<BrokerObserver>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.driver
+    }
+}
+
+impl DerefMut for DriverGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.driver
+    }
+}
+
+/// Takes the partition offline while a panic unwinds, instead of leaving that to the next request.
+struct PanicCheck<'a>(&'a Partition);
+
+impl Drop for PanicCheck<'_> {
+    fn drop(&mut self) {
+        if self.0.has_panicked() {
+            drop(self.0.lock_or_take_offline());
         }
     }
+}
 
-    /// Lets the core take an event, and does what it asks for.
-    fn step(&mut self, tick: Tick, event: Event) {
-        let mut effects = std::mem::take(&mut self.effects);
-        self.replica.step(tick, event, &mut effects);
-        for effect in effects.drain(..) {
-            match effect {
-                Effect::HighWatermarkMoved(to) => {
-                    if let Some(log) = &mut self.log {
-                        log.settle_txns(to);
-                    }
-                    self.copies.mark();
-                    match self.has_gathered() {
-                        true => self.due.fetches = true,
-                        false => self.fetches.wake(),
-                    }
-                }
-                Effect::Complete { ticket, outcome } => {
-                    // Who stopped waiting has nothing to be told.
-                    let _ = self.producers.remove(&ticket).map(|sender| sender.send(outcome));
-                }
-                Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
-                    if let Some(log) = &self.log {
-                        let (topic, index) = (log.topic_id(), log.tp().partition);
-                        self.proposals.push(IsrProposal { topic, index, leader_epoch, partition_epoch, isr });
-                    }
-                }
-                Effect::RaiseStart(to) => {
-                    if let Some(log) = &mut self.log {
-                        log.advance_start(to);
-                    }
-                }
-                Effect::LowWatermarkMoved => self.fetches.wake(),
-            }
+/// Delivers a driver's output to waiting requests, the ISR proposal queue and the broker's log.
+#[derive(Debug)]
+struct BrokerObserver {
+    /// Delayed fetches that wait for committed records.
+    consumers: Watches,
+    /// Delayed fetches that wait for any record.
+    followers: Watches,
+    /// Appends that wait for replication. Dropping a sender completes its wait with [`Outcome::LeaderChanged`].
+    producers: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
+    last_ticket: u64,
+    proposals: Arc<IsrProposals>,
+    faults: Arc<Faults>,
+}
+
+impl Observer for BrokerObserver {
+    fn wake_consumers(&mut self) {
+        self.consumers.wake();
+    }
+
+    fn wake_followers(&mut self) {
+        self.followers.wake();
+    }
+
+    fn mark_changed_for_followers(&mut self) {
+        self.followers.mark();
+    }
+
+    fn complete(&mut self, ticket: Ticket, outcome: Outcome) {
+        // The request may have been cancelled.
+        let _ = self.producers.remove(&ticket).map(|sender| sender.send(outcome));
+    }
+
+    fn propose_isr(&mut self, proposal: IsrProposal) {
+        let IsrProposal { topic, index, leader_epoch, partition_epoch, isr } = proposal;
+        self.proposals.push(super::replication::IsrProposal { topic, index, leader_epoch, partition_epoch, isr });
+    }
+
+    fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
+        match event {
+            StorageEvent::AppendFailed(error) => self.faults.failed(tp, Work::Write, error),
+            StorageEvent::ReplicationFailed(error) => self.faults.failed(tp, Work::Copy, error),
+            StorageEvent::CorruptBatchFetched(at) => self.faults.came_damaged(tp, at),
+            StorageEvent::Truncated { removed, high_watermark } => self.faults.cut(tp, removed, high_watermark),
         }
-        self.effects = effects;
-    }
-
-    fn has_read(&mut self, from: Offset) {
-        if let Some(log) = &mut self.log {
-            log.give_back_if_short(from);
-        }
-    }
-
-    fn has_gathered(&self) -> bool {
-        self.log.as_ref().is_some_and(Log::has_gathered)
-    }
-
-    /// Writes what was gathered, and wakes those who wait for it.
-    fn publish(&mut self) -> std::io::Result<()> {
-        if let Some(log) = &mut self.log {
-            log.publish()?;
-        }
-        let Due { fetches, copies } = std::mem::take(&mut self.due);
-        if fetches {
-            self.fetches.wake();
-        }
-        if copies {
-            self.copies.wake();
-        }
-        Ok(())
-    }
-
-    fn wake(&mut self) {
-        self.fetches.wake();
-        self.copies.wake();
-    }
-
-    /// An answer without records.
-    fn got(&self, log: &Log, diverging: Option<(LeaderEpoch, Offset)>) -> ReadGot {
-        let Marks { high_watermark, last_stable, log_start, .. } = self.marks(log);
-        ReadGot { high_watermark, last_stable, log_start, slice: None, has_more: false, aborted: None, diverging }
-    }
-
-    fn marks(&self, log: &Log) -> Marks {
-        let high_watermark = self.replica.high_watermark();
-        Marks {
-            log_start: log.start(),
-            high_watermark,
-            last_stable: log.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark)),
-            log_end: log.end(),
-            leader_epoch: self.replica.assignment().leader_epoch,
-            latest_epoch: log.latest_epoch(),
-        }
-    }
-
-    fn end_of_epoch(&self, log: &Log, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.replica.end_of_epoch(epoch, log.latest_epoch(), log.end_of_epoch(epoch))
     }
 }

@@ -75,7 +75,7 @@ pub enum Acks {
 
 /// A number that is no kind of acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("acks may be 0, 1 or -1 (all), not {0}")]
+#[error("invalid acks {0}: expected 0, 1 or -1 (all)")]
 pub struct UnknownAcks(pub i16);
 
 impl TryFrom<i16> for Acks {
@@ -208,7 +208,7 @@ pub enum Refusal {
         epoch: LeaderEpoch,
     },
     /// The caller knows an older leader than there is.
-    #[error("the leader epoch is {current} by now")]
+    #[error("stale leader epoch: the current epoch is {current}")]
     Fenced {
         /// Who leads now.
         leader: Option<BrokerId>,
@@ -216,7 +216,7 @@ pub enum Refusal {
         current: LeaderEpoch,
     },
     /// The caller knows a newer leader than we do.
-    #[error("the leader epoch {current} is the newest known here")]
+    #[error("unknown leader epoch: the latest epoch on this broker is {current}")]
     UnknownEpoch {
         /// The epoch.
         current: LeaderEpoch,
@@ -230,14 +230,14 @@ pub enum Refusal {
         required: u32,
     },
     /// The node that copies has registered anew since (KIP-903).
-    #[error("the replica is registered under epoch {current} by now")]
+    #[error("stale broker epoch: the replica's current epoch is {current}")]
     StaleReplica {
         /// Its registration.
         current: BrokerEpoch,
     },
     /// A new leader does not know yet how far the one before had committed (KIP-207): the end that it knows may lie before one that was
     /// shown already.
-    #[error("offsets are known from {upto} on, records are committed up to {high_watermark}")]
+    #[error("offsets are not available yet: the new leader's high watermark {high_watermark} has not reached {upto}")]
     MarkBehind {
         /// How far records are committed, as far as is known.
         high_watermark: Offset,

@@ -22,28 +22,28 @@ use crate::config::{Layers, Settings, TopicConfig};
 use crate::types::{PartitionIndex, TopicName, Uuid};
 use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, BatchView, ControlType, ProducerStamp, control_batch, split_batches};
 
-pub(super) const NOW: WallMs = WallMs(1_700_000_000_000);
+pub(crate) const NOW: WallMs = WallMs(1_700_000_000_000);
 
-pub(super) fn config(set: &[(&str, &str)]) -> Arc<LogConfig> {
+pub(crate) fn config(set: &[(&str, &str)]) -> Arc<LogConfig> {
     let own: Settings = set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let (fixed, live) = (Settings::new(), Settings::new());
     let layers = Layers { fixed: &fixed, node: &live, cluster: &live };
     Arc::new(LogConfig { topic: TopicConfig::read(&layers, &own), producer_expiry_ms: 86_400_000 })
 }
 
-pub(super) fn offset(n: i64) -> Offset {
+pub(crate) fn offset(n: i64) -> Offset {
     Offset::new(n).expect("not negative")
 }
 
-pub(super) fn epoch(n: i32) -> LeaderEpoch {
+pub(crate) fn epoch(n: i32) -> LeaderEpoch {
     LeaderEpoch::new(n).expect("not negative")
 }
 
-pub(super) const CLEAN: OpenAs = OpenAs::after(Shutdown::Clean);
-pub(super) const DIED: OpenAs = OpenAs { shutdown: Shutdown::ProcessDied, ..CLEAN };
+pub(crate) const CLEAN: OpenAs = OpenAs::after(Shutdown::Clean);
+pub(crate) const DIED: OpenAs = OpenAs { shutdown: Shutdown::ProcessDied, ..CLEAN };
 pub(super) const POWER: OpenAs = OpenAs { shutdown: Shutdown::PowerLost, ..CLEAN };
 
-pub(super) fn open(folder: &Path, config: &Arc<LogConfig>, opened: OpenAs) -> Log {
+pub(crate) fn open(folder: &Path, config: &Arc<LogConfig>, opened: OpenAs) -> Log {
     try_open(folder, config, opened).expect("opens")
 }
 
@@ -52,7 +52,7 @@ pub(super) fn try_open(folder: &Path, config: &Arc<LogConfig>, opened: OpenAs) -
     Log::open(folder.join("t-0"), tp, Uuid::from_random([7; 16]), Arc::clone(config), opened, NOW)
 }
 
-pub(super) fn batch(values: &[&[u8]], timestamp: i64) -> ValidBatch {
+pub(crate) fn batch(values: &[&[u8]], timestamp: i64) -> ValidBatch {
     stamped(values, timestamp, ProducerStamp::NONE, Attributes::default())
 }
 

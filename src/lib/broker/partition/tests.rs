@@ -1,0 +1,89 @@
+//! What a panic does to a partition.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+
+use futures_util::FutureExt as _;
+
+use super::super::watch::Waiter;
+use super::*;
+use crate::log::tests::{CLEAN, DIED, NOW, batch, config, epoch, offset, open};
+use crate::replica::{LogMarks, ReplicaRules};
+
+const TICK: Tick = Tick::from_ms(0);
+
+/// A leader with one record, which its follower has not fetched.
+fn leader(dir: &Path) -> Arc<Partition> {
+    let ids = [1, 2].map(|id| BrokerId::new(id).expect("valid id"));
+    let assignment = Assignment {
+        leader: Some(ids[0]),
+        leader_epoch: epoch(0),
+        partition_epoch: 0,
+        isr: ids.into(),
+        replicas: ids.into(),
+        removing: [].into(),
+        eligible: [].into(),
+    };
+    let rules = ReplicaRules { min_in_sync: 1, lag_ms_max: 30_000, elects_uncleanly: false };
+    let replica = Replica::new(ids[0], TICK, assignment, rules, LogMarks { start: offset(0), high_watermark: offset(0), end: offset(0) });
+    let faults = Arc::new(Faults::new(Arc::default()));
+    let partition = Arc::new(Partition::new(open(dir, &config(&[]), CLEAN), replica, Arc::default(), Arc::default(), faults));
+    partition.append(&batch(&[b"a"], NOW.0), Acks::All, TICK, NOW).expect("append");
+    partition
+}
+
+fn panic_under_lock(partition: &Partition) {
+    let panicking = || {
+        let _driver = partition.lock_for_append();
+        panic!("injected");
+    };
+    assert!(catch_unwind(AssertUnwindSafe(panicking)).is_err());
+}
+
+#[tokio::test]
+async fn a_panic_under_the_lock_releases_waiting_requests_at_once() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let partition = leader(dir.path());
+    let wait = || partition.committed(offset(1), epoch(0), TICK, TICK.plus_ms(60_000));
+    let (produce, fetch) = (wait(), Arc::<Waiter>::default().watch(0));
+    partition.watch(Reader::Consumer, &fetch);
+    panic_under_lock(&partition);
+    assert!(fetch.has_changed());
+    assert_eq!(produce.now_or_never(), Some(Outcome::LeaderChanged));
+    assert_eq!(wait().now_or_never(), Some(Outcome::LeaderChanged));
+}
+
+#[tokio::test]
+async fn a_panic_under_the_lock_takes_the_partition_offline() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let partition = leader(dir.path());
+    partition.gather(&batch(&[&[0; 8192]], NOW.0), Acks::Leader, TICK, NOW).expect("append");
+    panic_under_lock(&partition);
+    assert!(matches!(partition.publish(), Err(AppendError::Poisoned)), "the buffered batch must not be acknowledged");
+    assert!(matches!(partition.append(&batch(&[b"b"], NOW.0), Acks::Leader, TICK, NOW), Err(WriteError::Gone)));
+    assert!(matches!(partition.read_copy(offset(0), 1), Err(PartitionReadError::Gone)));
+    assert!(matches!(partition.marks(None), Err(PartitionReadError::Gone)));
+    assert_eq!((partition.leader(), partition.ring(TICK)), (None, None));
+    assert!(!partition.flush_all(NOW));
+    assert!(partition.take_log().is_none(), "the log must not be closed as clean");
+    assert_eq!(open(dir.path(), &config(&[]), DIED).end(), offset(1), "recovery keeps what was written before the panic");
+}
+
+/// A connection that panics writes its buffered appends while it unwinds.
+#[tokio::test]
+async fn locking_during_an_unrelated_panic_keeps_the_partition_online() {
+    struct PublishOnDrop<'a>(&'a Partition);
+    impl Drop for PublishOnDrop<'_> {
+        fn drop(&mut self) {
+            let _ = self.0.publish();
+        }
+    }
+    let dir = tempfile::tempdir().expect("temp dir");
+    let partition = leader(dir.path());
+    let panicking = || {
+        let _publish = PublishOnDrop(&partition);
+        panic!("injected");
+    };
+    assert!(catch_unwind(AssertUnwindSafe(panicking)).is_err());
+    assert_eq!(partition.with_log(Log::end), Some(offset(1)));
+}

@@ -1,0 +1,198 @@
+//! The follower side of replication: what to fetch next, and how the leader's response extends or truncates the log.
+
+use crate::log::{AppendError, Log, LogError};
+use crate::replica::{Assignment, CopyAsk, Event, FollowerLog, LeaderSaid, Todo};
+use crate::types::{LeaderEpoch, Offset, Tick, WallMs};
+
+#[cfg(test)]
+use super::planted::DriverBug;
+use super::{AppendJobs, Driver, Observer, StorageEvent};
+
+/// The leader's response to a follower, for one partition.
+#[derive(Clone, Copy, Debug)]
+#[doc(alias = "LeaderResponse")]
+pub enum Heard<'a> {
+    /// A successful fetch, possibly empty.
+    Records {
+        /// Complete batches, as the leader stores them.
+        batches: &'a [u8],
+        /// The leader's high watermark.
+        high_watermark: Offset,
+        /// The leader's log start offset.
+        log_start: Offset,
+    },
+    /// The logs diverge at `end` or earlier.
+    Diverging {
+        /// The largest epoch that both logs may have.
+        epoch: Option<LeaderEpoch>,
+        /// The end offset of that epoch on the leader.
+        end: Offset,
+        /// The leader's log start offset.
+        log_start: Offset,
+    },
+    /// The fetch offset is outside the leader's log.
+    OutOfRange,
+    /// The result of the ListOffsets requests that [`Copied::AskRange`] calls for.
+    Range {
+        /// The leader's log start offset.
+        start: Offset,
+        /// The leader's log end offset.
+        end: Offset,
+    },
+    /// The broker is not the leader in the requested epoch.
+    NotNow,
+    /// Any other error.
+    Failed,
+}
+
+/// What the replica fetcher must do after a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "FetcherAction")]
+pub enum Copied {
+    /// The response was stale and changed nothing.
+    Ignored,
+    /// Fetch from the new log end offset.
+    AskOn,
+    /// Checkpoint the recovery point and high watermark, which moved back, then fetch.
+    NoteRecoveryPoint,
+    /// Checkpoint the log start offset, then fetch. The fetch reports it, and the leader then acknowledges DeleteRecords.
+    NoteStart,
+    /// Request the leader's log start and end offsets.
+    AskRange,
+    /// Back off, then fetch.
+    Rest,
+}
+
+/// Why a follower could not apply a response.
+#[derive(Debug, thiserror::Error)]
+pub enum CopyError {
+    /// The append failed.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// The truncation failed.
+    #[error(transparent)]
+    Cut(#[from] LogError),
+    /// The partition was closed or deleted, or has failed.
+    #[error("the partition is no longer available on this broker")]
+    Gone,
+}
+
+impl<O: Observer> Driver<O> {
+    /// Returns the next fetch and the local log start offset; `None` unless this replica follows a leader.
+    pub fn next_fetch(&self) -> Option<(CopyAsk, Offset)> {
+        let log = self.log.as_ref()?;
+        Some((self.replica.copy_ask(log.latest_epoch())?, log.start()))
+    }
+
+    /// [`Driver::assign`] for a replica that a reassignment is adding. Returns whether the log was emptied.
+    ///
+    /// The replica may have been removed and added again without this broker noticing. The other replicas kept no tombstones or
+    /// transaction markers for it in between, so a compacted log is emptied as soon as there is a leader to fetch from.
+    pub fn assign_as_adding_replica(&mut self, tick: Tick, now: WallMs, assignment: Assignment) -> bool {
+        let before = self.replica.assignment();
+        // A removal bumps both epochs, and adding the replica again bumps the partition epoch once more.
+        self.may_be_outdated |=
+            before.leader_epoch < assignment.leader_epoch && before.partition_epoch.saturating_add(1) < assignment.partition_epoch;
+        // This replica has not fetched in the new leader epoch, so the leader cannot be counting on its log.
+        let is_due = self.may_be_outdated && assignment.leader.is_some();
+        self.assign(tick, assignment);
+        let is_outdated = |log: &&mut Log| is_due && log.config().topic.compact && log.start() < log.end();
+        let Some(log) = self.log.as_mut().filter(is_outdated) else { return false };
+        let result = log.truncate_fully_and_start_at(Offset::ZERO, now);
+        self.after_truncation(tick, result.as_ref().err());
+        true
+    }
+
+    /// Applies the leader's response to `request`. Blocks briefly if the log must be truncated.
+    pub fn handle_fetch_response(
+        &mut self,
+        request: &CopyAsk,
+        response: Heard<'_>,
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<(Copied, AppendJobs), CopyError> {
+        let log = self.log.as_mut().ok_or(CopyError::Gone)?;
+        let (high_watermark, start, end) = (self.replica.high_watermark(), log.start(), log.end());
+        let has_open = log.first_unstable(end).is_some();
+        let local = FollowerLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(high_watermark) };
+        let action = self.replica.copied(request, local, summarize(response, log));
+        let without_jobs = |next| Ok((next, AppendJobs::default()));
+        let recovery_point_fell = match action {
+            Todo::Nothing => return without_jobs(Copied::Ignored),
+            Todo::AskRange => return without_jobs(Copied::AskRange),
+            Todo::Rest => return without_jobs(Copied::Rest),
+            Todo::Append => {
+                let Heard::Records { batches, high_watermark, log_start } = response else { return without_jobs(Copied::Ignored) };
+                let jobs = self.append_fetched(request, batches, tick, now)?;
+                self.step(tick, Event::Learned { high_watermark, start: log_start });
+                return Ok((self.continue_fetching(start), jobs));
+            }
+            #[cfg(test)]
+            Todo::CutTo(_) if DriverBug::TruncationSkipped.is_planted() => Ok(false),
+            #[cfg(test)]
+            Todo::CutTo(_) if DriverBug::TruncatedToHighWatermark.is_planted() => log.truncate_to(high_watermark, now),
+            Todo::CutTo(to) => log.truncate_to(to, now),
+            Todo::CopyAnew(_) => log.truncate_fully_and_start_at(start, now),
+            Todo::StartAt(at) => log.truncate_fully_and_start_at(at, now),
+        };
+        // Records below the divergence point are fetched again, so they are not reported as lost.
+        let lost_from = if let Todo::CopyAnew(diverges_at) = action { diverges_at } else { log.end() };
+        if lost_from < end {
+            self.observer.report(log.tp(), StorageEvent::Truncated { removed: lost_from..end, high_watermark });
+        }
+        self.after_truncation(tick, recovery_point_fell.as_ref().err());
+        // After an unclean election, the next start would mistake the checkpointed high watermark for data loss.
+        let needs_checkpoint = recovery_point_fell? || self.replica.high_watermark() < high_watermark;
+        without_jobs(if needs_checkpoint { Copied::NoteRecoveryPoint } else { self.continue_fetching(start) })
+    }
+
+    /// Appends the leader's batches. The replica learns the new log end offset even if only some of them were written.
+    fn append_fetched(&mut self, request: &CopyAsk, batches: &[u8], tick: Tick, now: WallMs) -> Result<AppendJobs, CopyError> {
+        let log = self.log.as_mut().ok_or(CopyError::Gone)?;
+        let segments_count = log.segments_count();
+        let appended = log.append_as_follower(batches, request.leader_epoch, now);
+        let end = log.end();
+        if let Err(AppendError::Damaged(_) | AppendError::NotNext { .. }) = appended {
+            self.observer.report(log.tp(), StorageEvent::CorruptBatchFetched(end));
+        } else if let Err(AppendError::Io(error)) = &appended {
+            self.observer.report(log.tp(), StorageEvent::ReplicationFailed(error));
+        }
+        let jobs = AppendJobs::collect(log, segments_count, now);
+        if end < request.from {
+            // The log was reset to the base offset of a batch that then could not be written.
+            self.after_truncation(tick, None);
+        } else if request.from < end {
+            self.step(tick, Event::Appended { end });
+        }
+        appended?;
+        Ok(jobs)
+    }
+
+    /// Passes the log's new bounds to the replica. A truncation that failed may have changed them too.
+    fn after_truncation(&mut self, tick: Tick, error: Option<&LogError>) {
+        let Some(log) = &self.log else { return };
+        if let Some(LogError::Io { source, .. }) = error {
+            self.observer.report(log.tp(), StorageEvent::ReplicationFailed(source));
+        }
+        self.step(tick, Event::Cut { start: log.start(), end: log.end() });
+    }
+
+    /// A new log start offset needs a checkpoint: it may lie inside a batch, so segment names do not record it.
+    fn continue_fetching(&self, previous_start: Offset) -> Copied {
+        if self.log.as_ref().is_some_and(|log| previous_start < log.start()) { Copied::NoteStart } else { Copied::AskOn }
+    }
+}
+
+/// Reduces a response to what the replica state machine needs to choose an action.
+fn summarize(response: Heard<'_>, log: &Log) -> LeaderSaid {
+    match response {
+        Heard::Records { log_start, .. } => LeaderSaid::Records { start: log_start },
+        Heard::Diverging { epoch, end, log_start } => {
+            LeaderSaid::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)), start: log_start }
+        }
+        Heard::OutOfRange => LeaderSaid::OutOfRange,
+        Heard::Range { start, end } => LeaderSaid::Range { start, end },
+        Heard::NotNow => LeaderSaid::NotNow,
+        Heard::Failed => LeaderSaid::Failed,
+    }
+}

@@ -1,0 +1,83 @@
+//! Translates between the controller's view of a partition and a replica's: assignments, ISR proposals and their results.
+
+use std::collections::BTreeMap;
+
+use crate::controller::{BrokerLife, ClusterImage, IsrChange, Partition, Refusal};
+use crate::replica::{Assignment, IsrAnswer};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+
+/// An ISR change that a leader requests from the controller. See [`crate::replica::Effect::ProposeIsr`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IsrProposal {
+    /// The topic id.
+    pub topic: TopicId,
+    /// The partition index.
+    pub index: PartitionIndex,
+    /// The epoch of the proposing leader.
+    pub leader_epoch: LeaderEpoch,
+    /// The partition epoch that the change applies to.
+    pub partition_epoch: i32,
+    /// The new ISR, with each member's broker epoch if the leader knows it.
+    pub isr: BTreeMap<BrokerId, Option<BrokerEpoch>>,
+}
+
+impl IsrProposal {
+    /// Builds the AlterPartition entry. Broker epochs that the leader does not know come from `image`.
+    pub(crate) fn to_change(&self, image: &ClusterImage) -> IsrChange {
+        let member = |(id, epoch): (&BrokerId, &Option<BrokerEpoch>)| {
+            let epoch = epoch.or_else(|| image.broker(*id).map(|broker| broker.epoch))?;
+            Some(BrokerLife { broker: *id, epoch })
+        };
+        let IsrProposal { topic, index, leader_epoch, partition_epoch, .. } = *self;
+        IsrChange { topic, index, leader_epoch, partition_epoch, isr: self.isr.iter().filter_map(member).collect() }
+    }
+}
+
+/// Interprets the controller's response to a proposal made in `leader_epoch` (Kafka's `Partition.handleAlterPartitionError`).
+pub(crate) fn isr_answer_of(outcome: Result<Partition, Refusal>, leader_epoch: LeaderEpoch) -> IsrAnswer {
+    match outcome {
+        Ok(partition) if partition.leader_epoch == leader_epoch => {
+            IsrAnswer::Accepted { isr: partition.isr.into_iter().collect(), partition_epoch: partition.partition_epoch }
+        }
+        // The change was applied and started a new leader epoch.
+        Ok(_) => IsrAnswer::Superseded,
+        Err(Refusal::Ineligible { .. } | Refusal::BadIsr { .. } | Refusal::NotTheLeader { .. } | Refusal::Twice { .. }) => {
+            IsrAnswer::Refused
+        }
+        Err(
+            Refusal::FencedLeaderEpoch { .. }
+            | Refusal::OldPartitionEpoch { .. }
+            | Refusal::UnknownTopic { .. }
+            | Refusal::UnknownPartition { .. }
+            | Refusal::UnknownTopicId { .. },
+        ) => IsrAnswer::Superseded,
+        // The safe default: the leader assumes that the change may have been applied, and retries.
+        Err(_) => IsrAnswer::Unanswered,
+    }
+}
+
+/// Returns the brokers that may join an ISR, with their current epochs.
+pub(crate) fn active_brokers(image: &ClusterImage) -> BTreeMap<BrokerId, BrokerEpoch> {
+    image.brokers().filter(|broker| broker.is_active()).map(|broker| (broker.id, broker.epoch)).collect()
+}
+
+/// Maps a partition's metadata to the assignment of its replicas. `active` comes from [`active_brokers`].
+pub(crate) fn assignment_of(partition: &Partition, active: &BTreeMap<BrokerId, BrokerEpoch>) -> Assignment {
+    let isr = partition.isr.iter().copied();
+    #[cfg(test)]
+    let isr = isr.filter(|id| !super::planted::omits_from_isr(partition, *id));
+    Assignment {
+        leader: partition.leader,
+        leader_epoch: partition.leader_epoch,
+        partition_epoch: partition.partition_epoch,
+        isr: isr.collect(),
+        replicas: partition.replicas.iter().copied().collect(),
+        removing: partition.removing.iter().copied().collect(),
+        eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect(),
+    }
+}
+
+/// Returns whether a reassignment is adding `broker` and it has not been in sync since, so that no election depends on its log.
+pub(crate) fn is_adding_replica(partition: &Partition, broker: BrokerId) -> bool {
+    partition.adding.contains(&broker) && ![&partition.isr, &partition.elr, &partition.left].iter().any(|ids| ids.contains(&broker))
+}

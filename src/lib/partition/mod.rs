@@ -1,0 +1,192 @@
+//! The partition driver: keeps one replica's [`Log`] and its [`Replica`] state machine consistent with each other.
+//!
+//! The driver is synchronous and has no lock, clock or task. The broker runs it behind a mutex and the simulator calls it directly, so
+//! each of these safety rules exists once:
+//!
+//! | rule | file |
+//! |---|---|
+//! | a fetch from a diverged log gets no records and does not count as progress | `read.rs` |
+//! | consumers read only below the high watermark or the last stable offset | `read.rs` |
+//! | a follower truncates exactly what its leader does not have | `follower.rs` |
+//! | a replica acts on the leader and ISR that the controller committed | `metadata.rs` |
+
+mod append;
+mod follower;
+mod maintenance;
+mod metadata;
+#[cfg(test)]
+pub(crate) mod planted;
+mod read;
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::log::{Log, LogConfig};
+use crate::replica::{Assignment, Effect, Event, IsrAnswer, Outcome, Replica, ReplicaRules, Ticket};
+use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicPartition};
+
+pub(crate) use append::{AppendJobs, AppendParams};
+pub use append::{WriteError, Written};
+pub use follower::{Copied, CopyError, Heard};
+pub use maintenance::DeleteRecordsError;
+pub use metadata::IsrProposal;
+pub(crate) use metadata::{active_brokers, assignment_of, is_adding_replica, isr_answer_of};
+pub use read::{Copying, Isolation, Look, Marks, PartitionReadError, ReadAsk, ReadGot, Reader};
+
+/// Receives a driver's output. The broker's implementation runs under the partition lock, so no method may block.
+pub(crate) trait Observer {
+    /// Delayed consumer fetches should read again.
+    fn wake_consumers(&mut self);
+    /// Delayed follower fetches should read again.
+    fn wake_followers(&mut self);
+    /// The next follower fetch must not skip this partition, but a delayed fetch need not return early.
+    fn mark_changed_for_followers(&mut self);
+    /// A wait started by [`Driver::await_commit`] has ended.
+    fn complete(&mut self, ticket: Ticket, outcome: Outcome);
+    /// The proposal must be sent to the controller, and the result passed to [`Driver::handle_isr_response`].
+    fn propose_isr(&mut self, proposal: IsrProposal);
+    /// Something happened to the log that an operator should know about.
+    fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>);
+}
+
+/// A failure or a removal of records that clients are not told about in detail.
+#[derive(Debug)]
+pub(crate) enum StorageEvent<'a> {
+    /// The leader could not write to its log.
+    AppendFailed(&'a io::Error),
+    /// A follower could not write to or truncate its log.
+    ReplicationFailed(&'a io::Error),
+    /// A follower rejected the leader's batch at this offset.
+    CorruptBatchFetched(Offset),
+    /// A follower removed records. `high_watermark` is the value before the truncation.
+    Truncated { removed: Range<Offset>, high_watermark: Offset },
+}
+
+/// One replica of one partition.
+///
+/// After a buffered append, call [`Driver::write_buffered`] before anything other than another append.
+#[derive(Debug)]
+pub(crate) struct Driver<O> {
+    /// `None` once the partition is offline: closed, deleted or failed.
+    log: Option<Log>,
+    replica: Replica,
+    /// Whether the log may predate a removal of this replica. See [`Driver::assign_as_adding_replica`].
+    may_be_outdated: bool,
+    /// Scratch space of [`Driver::step`], kept to avoid an allocation per event.
+    effects: Vec<Effect>,
+    deferred: DeferredWakeups,
+    pub observer: O,
+}
+
+/// The delayed fetches to wake once the buffered appends are written.
+#[derive(Debug, Default)]
+struct DeferredWakeups {
+    consumers: bool,
+    followers: bool,
+}
+
+impl<O: Observer> Driver<O> {
+    /// Creates a driver. `replica` must have been created with the offsets of `log`.
+    pub fn new(log: Log, replica: Replica, observer: O) -> Self {
+        Driver { log: Some(log), replica, may_be_outdated: true, effects: Vec::new(), deferred: DeferredWakeups::default(), observer }
+    }
+
+    /// Returns the log, or `None` if the partition is offline.
+    pub fn log(&self) -> Option<&Log> {
+        self.log.as_ref()
+    }
+
+    /// Returns the replication state.
+    pub fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
+    /// Applies the leader, ISR and replica set from the cluster metadata.
+    pub fn assign(&mut self, tick: Tick, assignment: Assignment) {
+        self.may_be_outdated &= assignment.leader.is_none();
+        if *self.replica.assignment() != assignment {
+            self.step(tick, Event::Assigned(assignment));
+            self.wake_all();
+        }
+    }
+
+    /// Applies a topic config and returns whether it differs from the previous one.
+    pub fn configure(&mut self, tick: Tick, config: &Arc<LogConfig>) -> bool {
+        let Some(log) = self.log.as_mut().filter(|log| log.config() != config) else { return false };
+        log.set_config(Arc::clone(config));
+        let (min_in_sync, elects_uncleanly) = (config.topic.min_insync_replicas, config.topic.elects_uncleanly);
+        self.step(tick, Event::Rules(ReplicaRules { min_in_sync, elects_uncleanly, ..self.replica.rules() }));
+        true
+    }
+
+    /// Applies the result of the ISR proposal that was made in these epochs.
+    pub fn handle_isr_response(&mut self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, answer: IsrAnswer) {
+        self.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer });
+        // A follower that caught up in the meantime is proposed when its next fetch reads this partition.
+        self.observer.mark_changed_for_followers();
+    }
+
+    /// Records that another broker's process has exited, so that it leaves the ISR even if the partition is idle.
+    pub fn handle_broker_exit(&mut self, tick: Tick, id: BrokerId) {
+        self.step(tick, Event::Died(id));
+    }
+
+    /// Sets whether this broker has lost contact with the controller for so long that another leader may have been elected.
+    pub fn set_isolated(&mut self, tick: Tick, is_isolated: bool) {
+        #[cfg(test)]
+        let is_isolated = is_isolated && !planted::DriverBug::IsolationIgnored.is_planted();
+        self.step(tick, Event::CutOff(is_isolated));
+        // Delayed fetches fail now, so their clients look for the new leader.
+        self.wake_all();
+    }
+
+    /// Fires the timers that are due and returns the next deadline.
+    pub fn handle_timeout(&mut self, tick: Tick) -> Option<Tick> {
+        self.log.as_ref()?;
+        if self.replica.next_deadline().is_some_and(|at| at <= tick) {
+            self.step(tick, Event::Timer);
+        }
+        self.replica.next_deadline()
+    }
+
+    /// Takes the partition offline and returns its log. Pending waits never complete, so the caller must fail them.
+    ///
+    /// Runs no log or replica code, which makes it safe to call after a panic in either.
+    pub fn take_log(&mut self) -> Option<Log> {
+        self.wake_all();
+        self.log.take()
+    }
+
+    /// Passes an event to the replica and executes its effects. An offline partition ignores all events.
+    fn step(&mut self, tick: Tick, event: Event) {
+        let Some(log) = &mut self.log else { return };
+        self.replica.step(tick, event, &mut self.effects);
+        for effect in self.effects.drain(..) {
+            match effect {
+                Effect::HighWatermarkMoved(to) => {
+                    log.settle_txns(to);
+                    self.observer.mark_changed_for_followers();
+                    if log.has_gathered() {
+                        self.deferred.consumers = true;
+                    } else {
+                        self.observer.wake_consumers();
+                    }
+                }
+                Effect::Complete { ticket, outcome } => self.observer.complete(ticket, outcome),
+                Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
+                    let (topic, index) = (log.topic_id(), log.tp().partition);
+                    self.observer.propose_isr(IsrProposal { topic, index, leader_epoch, partition_epoch, isr });
+                }
+                Effect::RaiseStart(to) => _ = log.advance_start(to),
+                // DeleteRecords requests wait in the consumers' list.
+                Effect::LowWatermarkMoved => self.observer.wake_consumers(),
+            }
+        }
+    }
+
+    fn wake_all(&mut self) {
+        self.observer.wake_consumers();
+        self.observer.wake_followers();
+    }
+}

@@ -1,0 +1,258 @@
+//! Fetches and offset queries: who may read, up to which offset, and whether the reader's log has diverged.
+
+use crate::log::{AbortedTxn, Log, ReadBounds, ReadError, ReadFrom};
+use crate::os::FileSlice;
+use crate::replica::{Event, Refusal};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
+
+#[cfg(test)]
+use super::planted::DriverBug;
+use super::{Driver, Observer};
+
+/// Kafka's read isolation levels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// Everything below the high watermark.
+    Uncommitted,
+    /// Everything below the last stable offset.
+    Committed,
+}
+
+/// The parameters of a fetch from one partition.
+#[derive(Clone, Copy, Debug)]
+#[doc(alias = "FetchParams")]
+pub struct ReadAsk {
+    /// The fetch offset from the request, not yet validated.
+    pub from: i64,
+    /// The maximum size of the returned batches.
+    pub bytes_max: usize,
+    /// Whether to return the first batch even if it exceeds `bytes_max`.
+    pub first_batch_always: bool,
+    /// The isolation level.
+    pub isolation: Isolation,
+    /// The sender of the fetch.
+    pub by: Reader,
+    /// The current leader epoch according to the reader.
+    pub epoch: Option<LeaderEpoch>,
+    /// The epoch of the last record that the reader fetched.
+    pub last_epoch: Option<LeaderEpoch>,
+    /// Whether a follower may serve the fetch (KIP-392).
+    pub any_replica: bool,
+    /// Whether the lookup may block on the disk.
+    pub source: ReadFrom,
+}
+
+/// The sender of a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// A client. It sees only committed records.
+    Consumer,
+    /// A client that sent a replica id. The id must belong to a replica; the client still sees only committed records.
+    Claims(BrokerId),
+    /// An authenticated follower. It reads up to the log end offset, and its fetch offset counts as its progress.
+    Replica(Copying),
+}
+
+/// The state that a follower reports in a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "FollowerState")]
+pub struct Copying {
+    /// The follower's broker id.
+    pub id: BrokerId,
+    /// Its broker epoch, if the request has one.
+    pub broker_epoch: Option<BrokerEpoch>,
+    /// Its log start offset, if the request has one.
+    pub log_start: Option<Offset>,
+    /// Whether this is the request's first read.
+    pub look: Look,
+}
+
+/// A delayed fetch reads several times. Only its first read counts as follower progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "FetchAttempt")]
+pub enum Look {
+    /// The read when the request arrives.
+    First {
+        /// The arrival time.
+        at: Tick,
+    },
+    /// A read after waiting.
+    Again,
+}
+
+/// The result of a fetch from one partition.
+#[derive(Debug)]
+#[doc(alias = "FetchResult")]
+pub struct ReadGot {
+    /// The high watermark.
+    pub high_watermark: Offset,
+    /// The last stable offset.
+    pub last_stable: Offset,
+    /// The log start offset.
+    pub log_start: Offset,
+    /// The file region that holds the batches.
+    pub slice: Option<FileSlice>,
+    /// Whether the size limit or the end of a segment left out readable batches.
+    pub has_more: bool,
+    /// The aborted transactions in `slice`, for `read_committed` only.
+    pub aborted: Option<Vec<AbortedTxn>>,
+    /// Set instead of `slice` if the reader's log has diverged: the largest common epoch and its end offset here.
+    pub diverging: Option<(LeaderEpoch, Offset)>,
+}
+
+/// A snapshot of a partition's offsets and epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "PartitionOffsets")]
+pub struct Marks {
+    /// The log start offset.
+    pub log_start: Offset,
+    /// The high watermark.
+    pub high_watermark: Offset,
+    /// The last stable offset.
+    pub last_stable: Offset,
+    /// The log end offset.
+    pub log_end: Offset,
+    /// The current leader epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// The epoch of the last batch in the log.
+    pub latest_epoch: Option<LeaderEpoch>,
+}
+
+/// Why a read failed.
+#[derive(Debug, thiserror::Error)]
+pub enum PartitionReadError {
+    /// This broker is not the leader, or the reader's epoch does not match.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The offset is out of range, or the log could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The log has no end offset for the reader's last fetched epoch.
+    #[error("unknown leader epoch {epoch}")]
+    EpochUnknown {
+        /// The epoch from the request.
+        epoch: LeaderEpoch,
+    },
+    /// The partition was closed or deleted, or has failed.
+    #[error("the partition is no longer available on this broker")]
+    Gone,
+}
+
+impl<O: Observer> Driver<O> {
+    /// Serves a fetch. A follower's fetch also records its progress, which may advance the high watermark.
+    pub fn fetch(&mut self, params: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
+        #[cfg(test)]
+        super::planted::before_fetch(self, params);
+        let result = self.fetch_batches(params);
+        self.release_files(Offset::new(params.from).unwrap_or(Offset::ZERO));
+        result
+    }
+
+    fn fetch_batches(&mut self, params: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
+        match params.by {
+            Reader::Consumer => self.replica.serve(None, params.any_replica, params.epoch)?,
+            Reader::Claims(id) => self.replica.serve(Some(id), params.any_replica, params.epoch)?,
+            Reader::Replica(by) => self.replica.follower(by.id, by.broker_epoch).and_then(|()| self.replica.lead(params.epoch))?,
+        };
+        let log = self.readable_log()?;
+        let (start, end) = (log.start(), log.end());
+        let from = Offset::new(params.from).ok_or(ReadError::OutOfRange { from: Offset::ZERO, start, end })?;
+        if let Some(last_epoch) = params.last_epoch
+            && let Some(diverging) = self.divergence(last_epoch, from)?
+        {
+            return Ok(self.empty_result(log, Some(diverging)));
+        }
+        if let Reader::Replica(Copying { id: by, broker_epoch, log_start, look: Look::First { at } }) = params.by
+            && start <= from
+        {
+            #[cfg(test)]
+            let from = super::planted::follower_progress(from, self.replica.high_watermark(), end);
+            // Before the read, so that the response carries the high watermark that this fetch may advance.
+            self.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
+        }
+        let log = self.readable_log()?;
+        let mut result = self.empty_result(log, None);
+        let upper = match (params.by, params.isolation) {
+            #[cfg(test)]
+            _ if DriverBug::ReadPastHighWatermark.is_planted() => end,
+            (Reader::Replica(_), _) => end,
+            (Reader::Consumer | Reader::Claims(_), Isolation::Uncommitted) => result.high_watermark,
+            (Reader::Consumer | Reader::Claims(_), Isolation::Committed) => result.last_stable,
+        };
+        let ReadAsk { bytes_max, first_batch_always, source, .. } = *params;
+        let is_for_consumer = !matches!(params.by, Reader::Replica(_));
+        let batches = log.read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })?;
+        (result.slice, result.has_more) = (batches.slice, batches.has_more);
+        if params.isolation == Isolation::Committed {
+            result.aborted = Some(match &result.slice {
+                Some(slice) => log.aborted_in(slice, batches.from, upper)?,
+                None => Vec::new(),
+            });
+        }
+        Ok(result)
+    }
+
+    /// Checks a reader whose log ends at `from` with a record of `last_epoch` (KIP-595). If it has records that this log does not have,
+    /// returns the largest common epoch and its end offset here.
+    fn divergence(&self, last_epoch: LeaderEpoch, from: Offset) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
+        let (epoch, end) = self.end_of_epoch(last_epoch)?.ok_or(PartitionReadError::EpochUnknown { epoch: last_epoch })?;
+        let has_diverged = epoch < last_epoch || end < from;
+        #[cfg(test)]
+        let has_diverged = has_diverged && !DriverBug::DivergenceIgnored.is_planted();
+        Ok(has_diverged.then_some((epoch, end)))
+    }
+
+    /// Returns at least one committed batch at or after `from`, on any replica; `None` at the high watermark.
+    pub fn read_below_high_watermark(&mut self, from: Offset, bytes_max: usize) -> Result<Option<FileSlice>, PartitionReadError> {
+        let log = self.readable_log()?;
+        let slice = log.read(from.max(log.start()), bytes_max, self.replica.high_watermark(), true)?;
+        self.release_files(from);
+        Ok(slice)
+    }
+
+    /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101).
+    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
+        let log = self.readable_log()?;
+        Ok(self.replica.end_of_epoch(epoch, log.latest_epoch(), log.end_of_epoch(epoch)))
+    }
+
+    /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
+    pub fn leader_offsets(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
+        self.replica.lead(epoch)?;
+        Ok(self.offsets(self.readable_log()?))
+    }
+
+    /// Like [`Driver::leader_offsets`], but also succeeds on a follower.
+    pub fn local_offsets(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
+        self.replica.known(epoch)?;
+        Ok(self.offsets(self.readable_log()?))
+    }
+
+    /// Closes the files that a read at `from` opened, if the process is short of file descriptors.
+    pub fn release_files(&mut self, from: Offset) {
+        if let Some(log) = &mut self.log {
+            log.give_back_if_short(from);
+        }
+    }
+
+    fn readable_log(&self) -> Result<&Log, PartitionReadError> {
+        self.log.as_ref().ok_or(PartitionReadError::Gone)
+    }
+
+    fn empty_result(&self, log: &Log, diverging: Option<(LeaderEpoch, Offset)>) -> ReadGot {
+        let Marks { high_watermark, last_stable, log_start, .. } = self.offsets(log);
+        ReadGot { high_watermark, last_stable, log_start, slice: None, has_more: false, aborted: None, diverging }
+    }
+
+    fn offsets(&self, log: &Log) -> Marks {
+        let high_watermark = self.replica.high_watermark();
+        Marks {
+            log_start: log.start(),
+            high_watermark,
+            last_stable: log.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark)),
+            log_end: log.end(),
+            leader_epoch: self.replica.assignment().leader_epoch,
+            latest_epoch: log.latest_epoch(),
+        }
+    }
+}
