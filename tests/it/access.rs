@@ -341,7 +341,7 @@ fn a_login_that_is_not_renewed_runs_out() {
         raw.send(4, &k03::MetadataRequest::default()).unwrap();
         raw.read_frame().unwrap().is_none().then_some(())
     });
-    node.has_said("its login has run out");
+    node.has_said("its SASL session expired");
 }
 
 #[test]
@@ -381,13 +381,13 @@ fn a_first_user_who_was_deleted_does_not_come_back() {
     node.stop();
     let node = open();
     check(&node, &["user", "list", "--no-headers"], "alice\tSCRAM-SHA-256\t4096\n");
-    node.has_said("user 'admin' is not made");
+    node.has_said("user 'admin' was not created");
 }
 
 #[test]
 fn nobody_locks_everybody_out() {
     let folder = tempfile::tempdir().unwrap();
-    for (setting, told) in [("PLAIN", "--first-user"), ("GSSAPI", "klog has no GSSAPI")] {
+    for (setting, told) in [("PLAIN", "--first-user"), ("GSSAPI", "unsupported mechanism GSSAPI")] {
         let setting = format!("sasl.enabled.mechanisms={setting}");
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--set", &setting, "--data"]).arg(folder.path().join("data"));

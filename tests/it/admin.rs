@@ -141,7 +141,7 @@ fn a_torn_metadata_log_is_cut_and_a_damaged_one_refused() {
         .unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(
-        !output.status.success() && said.contains("klog-quorum, raft.log is damaged at byte 16: put a copy of that folder back"),
+        !output.status.success() && said.contains("klog-quorum, raft.log is damaged at byte 16: restore that directory from a backup"),
         "{said}"
     );
 }

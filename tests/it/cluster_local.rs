@@ -417,9 +417,10 @@ fn a_start_that_is_interrupted_leaves_nothing() {
 fn logs_and_questions() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
-    assert!(place.cluster("logs").good().stdout.starts_with("klog node 1 ready on 127.0.0.1:"));
+    assert!(place.cluster("logs").good().stdout.lines().any(|line| line.starts_with("klog node 1 ready on 127.0.0.1:")));
     assert_eq!(place.cluster("logs 1 --tail 0").good().stdout, "");
-    let line: Value = serde_json::from_str(place.cluster("logs 1 --json").good().stdout.lines().next().unwrap()).unwrap();
+    let line: Value =
+        serde_json::from_str(place.cluster("logs 1 --json").good().stdout.lines().find(|line| !line.contains(" INFO ")).unwrap()).unwrap();
     assert!(line["node"] == 1 && line["line"].as_str().unwrap().starts_with("klog node 1 ready on"), "{line}");
     place.cluster("logs 2").bad(1, &["no node 2"]);
 
@@ -445,8 +446,7 @@ fn logs_end_with_whoever_reads_them() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
     let mut logs = place.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
-    let mut line = String::new();
-    BufReader::new(logs.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    let line = BufReader::new(logs.stdout.take().unwrap()).lines().map(Result::unwrap).find(|line| !line.contains(" INFO ")).unwrap();
     assert!(line.contains("ready"), "{line}");
     assert!(until("they end", LONG, || logs.try_wait().unwrap()).success());
 }
@@ -456,13 +456,11 @@ fn logs_that_are_followed_go_on() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto").good();
     let mut logs = place.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
-    let mut output = BufReader::new(logs.stdout.take().unwrap());
-    let mut line = String::new();
-    output.read_line(&mut line).unwrap();
+    let mut output = BufReader::new(logs.stdout.take().unwrap()).lines().map(Result::unwrap).filter(|line| !line.contains(" INFO "));
+    let line = output.next().unwrap();
     assert!(line.starts_with("klog node 1 ready"), "{line}");
     place.cluster("restart 1").good();
-    let mut line = String::new();
-    output.read_line(&mut line).unwrap();
+    let line = output.next().unwrap();
     assert!(line.starts_with("klog node 1 ready"), "{line}");
     kill(Pid::from_raw(logs.id().cast_signed()), Signal::SIGINT).unwrap();
     assert!(logs.wait().unwrap().success());

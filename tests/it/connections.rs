@@ -275,18 +275,18 @@ fn the_operator_is_told_once_why_clients_are_sent_away() {
     let request = |key: u8, version: u8| [0, 0, 0, 11, 0, key, 0, version, 0, 0, 0, 1, 255, 255, 0];
     let hello = [22, 3, 1, 0, 4, 9, 0, 0, 0];
     for (node, sent, told) in [
-        (&plain, &request(1, 3)[..], "it asks in version 3 of Fetch, and klog begins at 4"),
-        (&plain, &request(0, 2), "it asks in version 2 of Produce, and klog begins at 3"),
-        (&plain, &request(3, 99), "it asks in a version of Metadata after 13"),
-        (&plain, &request(78, 1), "it asks for something that klog does not serve"),
-        (&plain, &request(3, 1), "its request for Metadata cannot be read"),
-        (&plain, &hello, "it speaks TLS"),
+        (&plain, &request(1, 3)[..], "Fetch version 3 is too old (the minimum is 4"),
+        (&plain, &request(0, 2), "Produce version 2 is too old (the minimum is 3"),
+        (&plain, &request(3, 99), "the Metadata version is above the maximum of 13"),
+        (&plain, &request(78, 1), "an API that klog does not support"),
+        (&plain, &request(3, 1), "malformed Metadata request"),
+        (&plain, &hello, "it uses TLS"),
         (&plain, b"GET / HTTP/1.1", "socket.request.max.bytes"),
-        (&secure, &request(18, 0), "it speaks no TLS"),
-        (&secure, &hello, "no TLS was agreed on"),
+        (&secure, &request(18, 0), "it does not use TLS"),
+        (&secure, &hello, "the TLS handshake failed"),
         (&guarded, b"GET / HTTP/1.1", "socket.request.max.bytes"),
-        (&guarded, &request(3, 1), "it does not log in"),
-        (&guarded, &hello, "it speaks TLS"),
+        (&guarded, &request(3, 1), "it did not authenticate"),
+        (&guarded, &hello, "it uses TLS"),
     ] {
         for _ in 0..2 {
             let mut raw = Raw::connect(node.address()).unwrap();

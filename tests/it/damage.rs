@@ -244,11 +244,11 @@ fn a_loss_is_told_once() {
         let data = Data::of_segments();
         fs::rename(data.path(lost), data.0.path().join("lost")).unwrap();
         let mut node = data.start(&[]);
-        node.has_said(&format!("t-0 ends at offset {end}, and went to 9 before: those records are lost"));
+        node.has_said(&format!("t-0 ends at offset {end} but was committed up to 9: the missing records are lost"));
         ok(&node, &["produce", "t"], b"new\n");
         check(&node, &["consume", "t", "-e", "-o", "-1", "-f", "%o"], &end.to_string());
         node.kill();
-        assert_eq!(data.start(&[]).stderr(), "");
+        assert_eq!(data.start(&[]).warnings(), "");
     }
 }
 
@@ -258,7 +258,7 @@ fn a_copy_of_a_partition_is_set_aside() {
     assert!(Command::new("cp").arg("-r").args([data.path("t-0"), data.path("t-0-20260101")]).status().unwrap().success());
     fs::write(data.path("t-0/partition.metadata"), "version: 0\ntopic_id: BwcHBwcHRweHBwcHBwcHBw").unwrap();
     let mut node = data.start(&[]);
-    node.has_said("-stray holds no partition of this node");
+    node.has_said("-stray is not a partition of this node");
     node.stop();
     let folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
     let strays: Vec<PathBuf> = folders.filter(|folder| folder.to_string_lossy().ends_with("-stray")).collect();
@@ -271,7 +271,7 @@ fn a_checkpoint_that_is_none_stops_no_start() {
     fs::write(data.path("replication-offset-checkpoint"), [0; 10]).unwrap();
     fs::write(data.path("recovery-point-offset-checkpoint"), [0xff; 10]).unwrap();
     let node = data.start(&[]);
-    assert_eq!(node.stderr().matches("not a valid checkpoint; the node goes on without it").count(), 2);
+    assert_eq!(node.stderr().matches("not a valid checkpoint; ignoring this checkpoint").count(), 2);
     keys_are(&node, "0", "123456789");
 }
 
@@ -280,7 +280,7 @@ fn a_start_that_is_noted_behind_the_end_deletes_no_records() {
     let data = Data::of_segments();
     fs::write(data.path("log-start-offset-checkpoint"), "0\n1\nt 0 10\n").unwrap();
     let mut node = data.start(&[]);
-    node.has_said("t-0 was noted to begin at offset 10, behind its end: it begins at 0");
+    node.has_said("t-0 has a checkpointed log start offset 10 beyond its end: using 0");
     ok(&node, &["produce", "t", "-k", "+"], b"a\nb\n");
     node.kill();
     keys_are(&data.start(&[]), "start", "123456789++");
@@ -311,7 +311,7 @@ fn a_damaged_commit_is_told_and_not_served() {
     });
     write_at(&data.path("__consumer_offsets-0/00000000000000000000.log"), 85, b"?");
     let mut node = data.start(&[]);
-    node.has_said("__consumer_offsets-0: the batch from offset 0 is damaged");
+    node.has_said("__consumer_offsets-0: the batch at offset 0 is corrupt");
     node.stop();
     data.repair();
     check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
@@ -332,7 +332,7 @@ fn a_follower_says_where_its_leader_sends_damage() {
     fs::File::open(&segment).unwrap().read_at(&mut begin, 0).unwrap();
     write_at(&segment, begin.windows(6).position(|bytes| bytes == b"second").unwrap() as u64, b"w");
     place.cluster("start 2").good();
-    let told = "t-0: a batch came damaged from the leader at offset 1,";
+    let told = "t-0: received a corrupt batch from the leader at offset 1,";
     until(told, LONG, || place.cluster("logs 2").good().stdout.contains(told).then_some(()));
 }
 
@@ -364,7 +364,7 @@ fn a_replica_that_has_lost_records_takes_none_from_the_others() {
     let place = after_accident_of_last_leader(2, |folder, _| fs::remove_dir_all(folder.join("t-0")).unwrap());
     place.cluster("up -d").good();
     assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
-    assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0, and went to 2 before"));
+    assert!(place.cluster("logs 1").good().stdout.contains("t-0 ends at offset 0 but was committed up to 2"));
 }
 
 /// Leaves a node's folder as a power cut does that comes before `t-0` or any note of it is on the disk.
@@ -416,7 +416,7 @@ fn a_node_that_stays_away_after_a_power_cut_keeps_no_empty_partition_without_a_l
     place.cluster("start 1 2").good();
     until("it has a leader", LONG, || place.words("topic describe --health offline --no-headers").stdout.is_empty().then_some(()));
     assert_eq!(place.words("consume t -e").good().stdout, "");
-    until("it is told", LONG, || place.cluster("logs").good().stdout.contains("wait no longer for node 3").then_some(()));
+    until("it is told", LONG, || place.cluster("logs").good().stdout.contains("stopped waiting for node 3").then_some(()));
 }
 
 #[test]
@@ -440,7 +440,7 @@ fn what_a_node_with_damaged_metadata_advises_loses_no_records() {
     let place = after_accident_of_last_leader(1, |folder, _| write_at(&folder.join("klog-quorum/raft.log"), 40, b"damage"));
     let up = place.cluster("up -d");
     assert!(
-        up.stderr.contains("klog-quorum, raft.log is damaged at byte 16: if the other nodes are sound, move that folder away"),
+        up.stderr.contains("klog-quorum, raft.log is damaged at byte 16: if the other nodes are healthy, move only that directory away"),
         "{up:?}"
     );
     fs::rename(place.clusters().join("dev/node-1/klog-quorum"), place.path("away")).unwrap();
@@ -577,9 +577,9 @@ fn a_crash_soon_after_a_power_cut_finds_no_more_losses() {
     fs::File::options().write(true).open(data.file(6, "log")).unwrap().set_len(300_073).unwrap();
     ["klog-boot", ".kafka_cleanshutdown"].iter().for_each(|name| fs::remove_file(data.path(name)).unwrap());
     let mut node = data.start(&[]);
-    node.has_said("ends at offset 7, and went to 9 before");
+    node.has_said("ends at offset 7 but was committed up to 9");
     node.kill();
-    assert_eq!(data.start(&[]).stderr(), "");
+    assert_eq!(data.start(&[]).warnings(), "");
 }
 
 /// A topic is on the disk before the folders of its partitions are.
@@ -604,7 +604,7 @@ fn what_a_node_was_deleting_when_it_died_is_not_set_aside() {
     until("its mark is forgotten", LONG, || (!marks().contains("t 0")).then_some(()));
     node.kill();
     fs::rename(copy, data.path("t-0")).unwrap();
-    assert_eq!(data.start(&[]).stderr(), "");
+    assert_eq!(data.start(&[]).warnings(), "");
     assert!(!data.path("t-0").exists());
 }
 
@@ -678,7 +678,7 @@ fn a_folder_that_is_put_in_after_a_crash_is_not_deleted() {
     let (theirs, data) = (Data::of_segments(), Data::after(|node| drop(ok(node, &["produce", "u"], b"1\n"))));
     fs::remove_file(data.path(".kafka_cleanshutdown")).unwrap();
     fs::rename(theirs.path("t-0"), data.path("t-0")).unwrap();
-    data.start(&[]).has_said("-stray holds no partition of this node");
+    data.start(&[]).has_said("-stray is not a partition of this node");
     // Whoever is told to look whether it is needed can.
     let mut folders = fs::read_dir(data.path("")).unwrap().map(|entry| entry.unwrap().path());
     let stray = folders.find(|folder| folder.to_string_lossy().ends_with("-stray")).unwrap();
@@ -691,7 +691,7 @@ fn a_folder_that_is_put_in_after_a_crash_is_not_deleted() {
 fn nothing_is_made_in_a_folder_of_apache_kafka() {
     let data = Data(tempfile::tempdir().unwrap());
     fs::create_dir_all(data.path("__cluster_metadata-0")).unwrap();
-    data.fails("serve --listen 127.0.0.1:0 --data", "Apache Kafka's");
+    data.fails("serve --listen 127.0.0.1:0 --data", "belongs to Apache Kafka");
     assert!(!data.path("klog-quorum").exists());
 }
 
@@ -740,7 +740,7 @@ fn is_told_when_read(harm: impl FnOnce(&Path), words: &str) {
 
 #[test]
 fn a_file_that_vanishes_under_a_node_is_told() {
-    is_told_when_read(|file| fs::remove_file(file).unwrap(), "t-0: a file of the log is gone");
+    is_told_when_read(|file| fs::remove_file(file).unwrap(), "t-0: a log file is missing");
 }
 
 #[test]

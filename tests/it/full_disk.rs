@@ -295,7 +295,7 @@ fn checkpoints_that_cannot_be_written_are_told() {
         // No file takes the place of a folder.
         until("a folder is in the way", LONG, || std::fs::create_dir(&path).inspect_err(|_| _ = std::fs::remove_file(&path)).ok());
         ok(&node, &["produce", TOPIC], b"x\n");
-        node.has_said(&format!("might show records that were trimmed: {}", path.display()));
+        node.has_said(&format!("trimmed records may reappear): {}", path.display()));
     }
 }
 
@@ -309,7 +309,7 @@ fn files_that_could_not_be_removed_go_later() {
     let (pid, own) = (Pid::from_raw(node.pid().cast_signed()), getrlimit(Resource::Nofile));
     let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..own }).unwrap();
     raw.call(4, &DeleteTopicsRequest { topic_names: vec![TOPIC.into()], timeout_ms: 30_000, ..Default::default() });
-    node.has_said("stays on the disk for now");
+    node.has_said("cannot delete log files");
     prlimit(pid, Resource::Nofile, before).unwrap();
     let is_of_topic = |entry: std::io::Result<std::fs::DirEntry>| entry.unwrap().file_name().to_string_lossy().starts_with(TOPIC);
     until("its folder is gone", LONG / 2, || (!std::fs::read_dir(node.data()).unwrap().any(is_of_topic)).then_some(()));
@@ -328,7 +328,7 @@ fn a_follower_says_why_it_stays_behind_and_catches_up_when_that_is_over() {
         raw.send(9, &ProduceRequest { acks: 1, ..request(700_000) }).unwrap();
         (answer(&mut raw) == (ErrorCode::None, 1)).then_some(())
     });
-    let told = format!("{TOPIC}-0 cannot be copied from its leader: File too large");
+    let told = format!("{TOPIC}-0 cannot be replicated from its leader: File too large");
     until("it says why", LONG / 4, || place.cluster("logs 2").stdout.contains(&told).then_some(()));
     limit_files(follower, None);
     until("both are committed", LONG, || (readable(&mut raw, 0) == 2).then_some(()));

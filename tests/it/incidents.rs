@@ -26,12 +26,12 @@ fn nodes_that_are_silent_or_dead_are_told_of_and_the_lack_of_a_controller() {
     let place = Place::new();
     place.cluster("up -d --port auto").good();
     place.cluster("isolate 1").good();
-    tells(&place, &[1], "has heard of no controller");
-    tells(&place, &[2, 3], "node 1 is taken out of the cluster: it was silent");
+    tells(&place, &[1], "this node is isolated");
+    tells(&place, &[2, 3], "fenced broker 1: no heartbeat");
     place.cluster("heal").good();
-    tells(&place, &[1], "serves all its partitions again");
+    tells(&place, &[1], "is no longer isolated");
     place.cluster("kill 2 3").good();
-    tells(&place, &[1], "there has been no controller");
+    tells(&place, &[1], "no controller for broker.session.timeout.ms");
 }
 
 #[test]
@@ -42,13 +42,13 @@ fn a_follower_that_lags_and_records_that_an_unclean_election_costs_are_told_of()
     place.words("topic create t --assign 4:5 -c min.insync.replicas=1 -c unclean.leader.election.enable=true").good();
     place.cluster("partition 4 5").good();
     place.produce("t", "a");
-    tells(&place, &all, "node 5 is out of sync in t-0:");
+    tells(&place, &all, "removed broker 5 from the ISR of t-0:");
     place.cluster("kill 4").good();
-    tells(&place, &all, "node 4 is taken out of the cluster: its process has ended");
-    tells(&place, &all, "t-0 got a leader that was out of sync");
+    tells(&place, &all, "fenced broker 4: process exited");
+    tells(&place, &all, "unclean leader election for t-0");
     place.cluster("heal").good();
     place.cluster("start 4").good();
-    tells(&place, &[4], "t-0: this replica gives up the offsets from 0 to before 1, which its leader does not have");
+    tells(&place, &[4], "t-0: truncated the log to offset 0 (was 1) to match the leader");
 }
 
 #[test]
@@ -59,9 +59,12 @@ fn a_node_that_stops_is_no_incident_but_who_controls_in_its_place() {
         place.words("topic create t -p 3 -r 3").good();
         place.produce("t", "a");
         place.cluster("restart --rolling").good();
-        tells(&place, &[1, 2, 3], "is the controller in place of node");
+        tells(&place, &[1, 2, 3], "this node replaced node");
         let said = said(&place, &[1, 2, 3]);
-        ["taken out", "out of sync", "no controller"].iter().all(|words| !said.contains(words)).then_some(())
+        ["fenced broker", "from the ISR", "unclean leader", "is isolated", "no controller"]
+            .iter()
+            .all(|words| !said.contains(words))
+            .then_some(())
     });
 }
 
@@ -69,7 +72,11 @@ fn a_node_that_stops_is_no_incident_but_who_controls_in_its_place() {
 fn a_node_that_is_started_anew_does_not_miss_itself() {
     let place = Place::with_nodes(1);
     ["restart", "down"].into_iter().for_each(|verb| drop(place.cluster(verb).good()));
-    assert!(said(&place, &[1]).lines().all(|line| line.contains("ready on")), "{}", said(&place, &[1]));
+    assert!(
+        said(&place, &[1]).lines().all(|line| line.contains("ready on") || (line.contains(" INFO ") && !line.contains("event="))),
+        "{}",
+        said(&place, &[1])
+    );
 }
 
 #[test]
@@ -80,7 +87,7 @@ fn a_member_that_falls_silent_is_told_of() {
     let mut member = crate::cli_consume::Following::start(&node, &words);
     member.expect("a\n");
     member.signal(Signal::SIGKILL);
-    node.has_said("is out of group 'g': it was silent");
+    node.has_said("from group 'g': session timed out");
 }
 
 const LOGINS: [&str; 4] = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"];
@@ -97,9 +104,9 @@ fn logins_that_fail_are_told_of_without_the_name() {
     let node = Node::open_with(&folder.path().join("data"), &LOGINS, PASSWORD);
     // So many that no more of their kind are told.
     (0..10).for_each(|_| guess(node.address(), "PLAIN"));
-    node.has_said("a login from 127.0.0.1 has failed: its mechanism is not among sasl.enabled.mechanisms; more of this kind");
+    node.has_said("authentication from 127.0.0.1 failed: the SASL mechanism is not in sasl.enabled.mechanisms; suppressing similar");
     guess(node.address(), "SCRAM-SHA-256");
-    node.has_said("a login from 127.0.0.1 has failed: the user or the password is wrong");
+    node.has_said("authentication from 127.0.0.1 failed: wrong user name or password");
     assert!(!node.stderr().contains("'eve'"));
 }
 

@@ -142,7 +142,7 @@ fn connections_are_counted_over_all_listeners() {
     let node = Node::start_with(&["--set", MAP, "--set", "listeners=PLAINTEXT://:0,OUT://127.0.0.1:0", "--set", "max.connections=1"]);
     let mut first = Raw::connect(node.address()).unwrap();
     first.call(12, &MetadataRequest::default());
-    node.has_said("further clients will wait");
+    node.has_said("new clients wait");
     let mut second = Raw::connect(&address_in(node.ready_line(), "OUT")).unwrap();
     second.send(12, &MetadataRequest::default()).unwrap();
     second.set_answer_max(Duration::from_millis(100));

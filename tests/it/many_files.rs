@@ -131,7 +131,7 @@ fn as_many_partitions_are_written_and_read_beside_many_clients() {
     let mut read = values(&node);
     read.sort_unstable();
     assert!(read.into_iter().eq(0..3000));
-    node.has_said("a higher ulimit -Hn ends that");
+    node.has_said("raise ulimit -Hn");
     assert_never_lacked_files(&node);
 }
 

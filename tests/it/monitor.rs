@@ -45,6 +45,27 @@ fn requests_that_a_shell_has_written_are_answered() {
 }
 
 #[test]
+fn methods_targets_and_oversized_heads_follow_http() {
+    let node = Node::start_with(&["--http", "127.0.0.1:0"]);
+    let oversized = format!("GET /healthz HTTP/1.1\r\nPadding: {}", "x".repeat(32 << 10));
+    for (head, status, expected) in [
+        ("POST /metrics HTTP/1.1", 405, "\r\nAllow: GET, HEAD\r\n"),
+        ("GET http://localhost/healthz?probe HTTP/1.1", 200, "\r\n\r\nok\n"),
+        ("HEAD /healthz HTTP/1.1", 200, "\r\nContent-Length: 3\r\n"),
+        ("GET /absent HTTP/1.0", 404, "/metrics"),
+        ("GET /healthz HTTP/1.1\r\nnot a header", 400, "\r\n\r\n"),
+        (&oversized, 431, "\r\n\r\n"),
+    ] {
+        let (mut stream, mut response) = (TcpStream::connect(http_address(&node)).unwrap(), String::new());
+        stream.set_read_timeout(Some(LONG)).unwrap();
+        stream.write_all(format!("{head}\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
+        // The connection is reset after the response if part of the request was not read.
+        let _ = stream.read_to_string(&mut response);
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")) && response.contains(expected), "{head:.50}: {response}");
+    }
+}
+
+#[test]
 fn a_node_tells_prometheus_how_it_is() {
     let node = Node::start_with(&["--http", "127.0.0.1:0"]);
     let address = http_address(&node);

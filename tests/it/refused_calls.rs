@@ -88,7 +88,7 @@ fn a_node_does_without_the_calls_that_a_file_system_lacks() {
     fill(&node);
     check(&node, &["consume", "t", "-e", "-f", "%k:%S "], "1:400000 2:400000 3:400000 4:400000 ");
     node.stop();
-    assert_eq!(node.stderr(), "");
+    assert_eq!(node.warnings(), "");
     assert!(system.0.path().join("data/.kafka_cleanshutdown").exists());
 }
 
@@ -164,7 +164,7 @@ fn a_sync_that_fails_is_told_with_its_partition_and_its_cause() {
     system.refuse("fdatasync", Errno::EIO);
     // The third closes a segment, which is synced then.
     (0..3).for_each(|_| drop(ok(&node, &["produce", "t", "-X", "enable.idempotence=false"], &[b'x'; 400_000])));
-    node.has_said("t-0 takes no records until the node starts again: ");
+    node.has_said("t-0 rejects writes until the node restarts: ");
     node.has_said("Input/output error");
 }
 
@@ -198,7 +198,7 @@ fn files_that_cannot_be_deleted_are_told() {
     fill(&node);
     system.refuse("unlink", Errno::EPERM);
     ok(&node, &["topic", "trim", "t", "-o", "3", "-y"], b"");
-    node.has_said("what is to be deleted stays on the disk for now: ");
+    node.has_said("cannot delete log files: ");
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn a_controller_whose_disk_hangs_takes_no_other_node_along() {
     system.allow(&call);
     trio.comes_to(a, "t", "it is back", isr_is(&[1, 2, 3]));
     let said = trio.place.cluster(&format!("logs {hung}")).stdout;
-    assert!(said.contains("has applied no metadata for a long time") && said.contains("applies metadata again"), "{said}");
+    assert!(said.contains("has stopped applying metadata") && said.contains("is applying metadata again"), "{said}");
 }
 
 /// It asks the others who leads, for its reports have had no answer: that must not count as one.

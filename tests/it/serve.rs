@@ -76,7 +76,7 @@ fn a_node_that_cannot_say_where_it_is_serves_all_the_same() {
     let folder = tempfile::tempdir().unwrap();
     let full = fs::File::options().write(true).open("/dev/full").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));
+    command.args(["serve", "-q", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));
     let mut node = command.stdin(Stdio::null()).stdout(full).stderr(Stdio::piped()).spawn().unwrap();
     let mut told = String::new();
     BufReader::new(node.stderr.as_mut().unwrap()).read_line(&mut told).unwrap();
@@ -138,8 +138,8 @@ fn settings_that_could_not_hold_are_refused() {
         (&["default.replication.factor=0"], "at least 1"),
         (&["group.consumer.assignors=com.example.Mine"], "one of: uniform, range"),
         (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
-        (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "klog has no com.example"),
-        (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT is to speak SASL_SSL"),
+        (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "unsupported authorizer com.example"),
+        (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT uses SASL_SSL"),
         (&["max.connections.per.ip=0"], "allows at least one address"),
         (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
     ] {
@@ -175,7 +175,7 @@ fn a_node_that_cannot_join_says_why() {
     second.arg("--data").arg(folder.path().join("second")).env("KLOG_CLUSTER_SECRET", "another");
     let mut second = second.stdout(Stdio::null()).stderr(fs::File::create(&said).unwrap()).spawn().unwrap();
     let has_said = std::panic::catch_unwind(|| {
-        for words in ["do not work together: the cluster secrets differ", "waits for a majority of the voters"] {
+        for words in ["failed: the cluster secrets differ", "waiting for a majority of the voters"] {
             until(words, LONG / 4, || fs::read_to_string(&said).unwrap().contains(words).then_some(()));
         }
     });
@@ -248,7 +248,7 @@ fn partitions_without_their_metadata_are_refused_and_stay() {
     fs::rename(&quorum, &away).unwrap();
     let arguments = ["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
     let text = refused(&arguments);
-    assert!(text.contains("holds partitions without klog's metadata"), "{text}");
+    assert!(text.contains("contains partitions but no metadata log"), "{text}");
     fs::rename(&copy, &quorum).unwrap();
     let text = refused(&arguments);
     assert!(text.contains("newer metadata"), "{text}");
@@ -274,7 +274,7 @@ fn partitions_whose_metadata_lost_their_end_are_refused_and_stay() {
     // Whoever starts it again and again must not wear the refusal down.
     for _ in 0..3 {
         let text = refused(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
-        assert!(text.contains("damaged or missing") && text.contains("klog-applied and klog-broker-epoch"), "{text}");
+        assert!(text.contains("corrupt or missing") && text.contains("klog-applied and klog-broker-epoch"), "{text}");
     }
     assert!(fs::read(&log).unwrap() == cut, "a start that is refused changes nothing");
     fs::write(&log, &whole).unwrap();
@@ -297,7 +297,7 @@ fn a_metadata_log_that_does_not_fit_its_snapshot_is_refused_without_a_panic() {
     node.stop();
     fs::copy(other.join("klog-quorum/raft.log"), own.join("klog-quorum/raft.log")).unwrap();
     let text = refused(&["--listen", "127.0.0.1:0", "--data", own.to_str().unwrap()]);
-    assert!(text.contains("does not fit those before it") && !text.contains("panicked"), "{text}");
+    assert!(text.contains("is inconsistent with earlier entries") && !text.contains("panicked"), "{text}");
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn a_folder_of_apache_kafka_stays_as_it_is() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/kafka-data");
     assert!(Command::new("cp").arg("-r").args([&golden, &data]).status().unwrap().success());
     let text = refused(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
-    assert!(text.contains("holds partitions without klog's metadata"), "{text}");
+    assert!(text.contains("contains partitions but no metadata log"), "{text}");
     for entry in fs::read_dir(golden).unwrap() {
         assert!(data.join(entry.unwrap().file_name()).exists());
     }

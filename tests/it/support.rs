@@ -158,6 +158,11 @@ impl Node {
         fs::read_to_string(&self.notes).unwrap()
     }
 
+    /// Its stderr without the log events at info level.
+    pub fn warnings(&self) -> String {
+        self.stderr().split_inclusive('\n').filter(|line| line.split_whitespace().nth(1) != Some("INFO")).collect()
+    }
+
     /// Whether the process still runs.
     pub fn alive(&mut self) -> bool {
         self.child.try_wait().unwrap().is_none()

@@ -1,6 +1,8 @@
 //! The house rules that a machine can check: who may import whom, what may not be written where, and how long a file may be.
 //! Owns the layering table; must never know what any module does.
 
+mod broker;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -17,11 +19,12 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("controller", &["types", "wire", "config", "access"]),
     ("group", &["types", "wire", "config", "access"]),
     ("txn", &["types", "wire", "config"]),
+    ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
     ("inspect", &["types", "os", "wire", "log"]),
     ("client", &["types", "wire", "config", "access"]),
-    ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "client"]),
+    ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "partition", "client"]),
     ("cluster", &["types", "os", "wire", "config", "client"]),
-    ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn"]),
+    ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "partition"]),
 ];
 /// What the binary may name as `klog::Y`.
 const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect"];

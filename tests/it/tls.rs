@@ -184,7 +184,7 @@ fn each_renewal_that_fails_is_told() {
     for (count, written) in [(1, "nothing"), (2, "nothing again")] {
         std::fs::write(&file, written).unwrap();
         said(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "");
-        until("it is told", LONG, || (node.stderr().matches("from before serve on").count() == count).then_some(()));
+        until("it is told", LONG, || (node.stderr().matches("keeping the previous ones").count() == count).then_some(()));
     }
 }
 
@@ -241,13 +241,13 @@ fn a_certificate_says_who_a_client_is() {
     // Who is trusted changes with the file; one that makes no sense is told, and changes nothing.
     std::fs::write(&trusted, "no PEM").unwrap();
     said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "");
-    until("the node says so", LONG, || node.stderr().contains("the certificates from before serve on").then_some(()));
+    until("the node says so", LONG, || node.stderr().contains("keeping the previous ones").then_some(()));
     std::fs::copy(pem("self-signed"), &trusted).unwrap();
     said(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "requires a trusted client certificate");
     for (setting, told) in [
         ("ssl.keystore.location=/no/such", "/no/such"),
-        ("ssl.keystore.type=PKCS11", "klog reads PEM, PKCS12 and JKS"),
-        ("sasl.enabled.mechanisms=,", "klog has no ','"),
+        ("ssl.keystore.type=PKCS11", "expected PEM, PKCS12 or JKS"),
+        ("sasl.enabled.mechanisms=,", "unsupported mechanism ','"),
     ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--set", &settings[0], "--set", setting, "--data"]).arg(folder.path().join("no"));
@@ -285,5 +285,5 @@ fn certificates_of_clients_cannot_be_asked_for_without_tls() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["serve", "--listen", "127.0.0.1:0", "--set", "ssl.client.auth=required", "--data"]).arg(folder.path());
-    said(&command.timeout(LONG).output().unwrap(), "has to speak SSL or SASL_SSL, with ssl.keystore.location");
+    said(&command.timeout(LONG).output().unwrap(), "that uses SSL or SASL_SSL, with ssl.keystore.location");
 }

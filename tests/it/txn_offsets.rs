@@ -212,7 +212,7 @@ fn a_producer_that_is_timed_out_at_its_last_epoch_goes_on_after_a_kill() {
     }
     add_partition(&mut conn, &last);
     until("the marker is written", LONG, || (stable_end(&mut conn) == 1).then_some(()));
-    node.has_said(&format!("the transaction of '{ID}' is aborted: it was open for longer than its producer's transaction.timeout.ms, 1"));
+    node.has_said(&format!("aborted the transaction of '{ID}': it was open for longer than transaction.timeout.ms (1"));
 
     node.kill();
     let node = Node::open(&data, &[]);

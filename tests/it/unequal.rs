@@ -31,9 +31,9 @@ fn what_a_leader_has_committed_alone_outlasts_a_controller_that_asks_for_two() {
 fn a_node_goes_by_the_shorter_session_of_its_controller() {
     let place = with_own(2, "broker.session.timeout.ms: 900000, broker.heartbeat.interval.ms: 300000");
     place.cluster("isolate 2").good();
-    tells(&place, &[2], "has heard of no controller");
+    tells(&place, &[2], "this node is isolated");
     place.cluster("heal").good();
-    tells(&place, &[2], "serves all its partitions again");
+    tells(&place, &[2], "is no longer isolated");
 }
 
 #[test]

@@ -1,57 +1,49 @@
-//! One node: sockets, connections, the table of API keys, and the drivers that run the cores on real files.
-//! Owns tasks, locks and the order of answers; must never hold a rule of Kafka's own: those live in the cores.
+//! A Kafka-compatible broker. Start one with [`Server::start`].
+//!
+//! The module is layered. Each layer may use only those listed before it:
+//!
+//! | Layer | Contents |
+//! |---|---|
+//! | `config`, `error` | Startup configuration; errors shared by the layers |
+//! | `runtime` | Tasks, thread pools, locks and panic handling |
+//! | `telemetry` | Log events and request metrics |
+//! | `storage` | Partitions, flushes and disk health |
+//! | `state` | Cluster metadata, peers, listeners, quotas and fetch sessions |
+//! | `to_wire` | Typed errors to Kafka error codes |
+//! | `drivers` | Metadata quorum, replication, coordinators and log maintenance |
+//! | `api` | Dispatch, authorization and one handler per API |
+//! | `net` | Client, inter-broker and HTTP connections |
+//! | `server` | Wiring, start and stop |
+//! | `compat` | Delegates that keep earlier public paths working |
 
+mod api;
+mod compat;
+mod config;
+mod drivers;
+mod error;
+mod net;
+mod runtime;
 mod server;
-
-pub mod node;
-
-mod background;
-mod connection;
-mod context;
-mod coordinators;
-mod disk;
-mod dispatch;
-mod faults;
-mod features;
-mod flushes;
-mod groups;
-mod handlers;
-mod headway;
-mod incidents;
-mod listener;
-mod metadata;
-mod monitor;
-mod notices;
-mod partition;
-mod partitions;
-pub mod peers;
-mod producer_ids;
-mod quorum;
-mod quotas;
-mod replication;
-mod rights;
-mod sessions;
-mod strangers;
-mod tasks;
-mod threads;
+mod state;
+mod storage;
+mod telemetry;
 mod to_wire;
-mod txn;
-mod waker;
-mod watch;
 
-pub use connection::login::FirstUser;
-pub use context::Context;
-pub use coordinators::Unavailable;
-pub use disk::{Disk, DiskState};
-pub use groups::GroupCoordinators;
-pub use listener::{Listener, ListenerConfig, ListenerError, is_controllers, protocol_of};
-pub use metadata::{Metadata, MetadataError, Seen};
-pub use node::Node;
-pub use notices::Notices;
-pub use partition::{Copying, Isolation, Look, Marks, Partition, PartitionReadError, ReadAsk, ReadGot, WriteError, Written};
-pub use partitions::{Partitions, PartitionsError, Table, Topic};
-pub use quorum::{ControlError, Members, QuorumHandle, Role};
-pub use replication::{IsrProposal, IsrProposals};
-pub use server::{Advertised, ClusterConfig, Server, ServerConfig, StartError};
-pub use threads::prepare_workers;
-pub use txn::{InTxn, TxnCoordinators};
+pub use api::context::Context;
+pub use api::node::Node;
+pub use compat::{node, peers};
+pub use config::listeners::{ListenerConfig, ListenerError, is_controllers, protocol_of};
+pub use config::{Advertised, ClusterConfig, FirstUser, ServerConfig};
+pub use drivers::groups::GroupCoordinators;
+pub use drivers::quorum::{Members, QuorumHandle, Role};
+pub use drivers::txn::{InTxn, TxnCoordinators};
+pub use error::{ControlError, MetadataError, PartitionsError, StartError, Unavailable};
+pub use runtime::pool::prepare_workers;
+pub use server::Server;
+pub use state::listener::Listener;
+pub use state::metadata::{Metadata, Seen};
+pub use storage::disk::{Disk, DiskState};
+pub use storage::isr_proposals::{IsrProposal, IsrProposals};
+pub use storage::partition::{Copying, Isolation, Look, Marks, Partition, PartitionReadError, ReadAsk, ReadGot, WriteError, Written};
+pub use storage::partitions::{Partitions, Table, Topic};
+pub use telemetry::notices::Notices;

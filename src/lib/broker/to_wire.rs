@@ -1,18 +1,15 @@
 //! What went wrong, as codes of the wire: the only place where they are made. No `_` arms, so a new error cannot ship without its code.
 
 use crate::access::ResourceKind;
+use crate::broker::error::{ControlError, Unavailable};
+use crate::broker::state::sessions::SessionError;
+use crate::broker::storage::partition::{DeleteRecordsError, PartitionReadError, WriteError};
 use crate::controller::{CredentialRefusal, Refusal};
 use crate::group::{AppendFailure, GroupError};
 use crate::log::{AppendError, InvalidBatch, ReadError};
 use crate::replica;
 use crate::txn::{self, TxnError};
 use crate::wire::error::ErrorCode;
-
-use super::coordinators::Unavailable;
-use super::partition::{DeleteRecordsError, PartitionReadError, WriteError};
-use super::quorum::ControlError;
-use super::sessions::SessionError;
-use super::txn::InTxn;
 
 /// Of a partition that was taken from under a request. It may be deleted or on another node now: whoever looks for its leader finds out.
 const GONE: ErrorCode = ErrorCode::NotLeaderOrFollower;
@@ -265,25 +262,6 @@ pub fn transaction(error: TxnError) -> ErrorCode {
     }
 }
 
-/// Why a transaction was not confirmed to a partition, in words that a producer knows: what its coordinator told the partition's leader may
-/// mean something else to it. `later` has it come again without a search for another leader.
-pub fn unverified(code: ErrorCode, asked: InTxn, knows_abortable: bool, later: ErrorCode) -> ErrorCode {
-    match code {
-        ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-        ErrorCode::TransactionAbortable if !knows_abortable => ErrorCode::InvalidTxnState,
-        // The transaction before is still being ended: who leaves it to us to add partitions knows that.
-        ErrorCode::ConcurrentTransactions if asked == InTxn::Add => code,
-        ErrorCode::ConcurrentTransactions
-        // The coordinator does not know another partition of the same request yet.
-        | ErrorCode::OperationNotAttempted
-        | ErrorCode::NotCoordinator
-        | ErrorCode::CoordinatorNotAvailable
-        | ErrorCode::CoordinatorLoadInProgress
-        | ErrorCode::RequestTimedOut => later,
-        other => other,
-    }
-}
-
 /// What became of a transaction's end in a partition that holds groups' offsets: its coordinator looks for the partition's leader, not a group's.
 pub fn ended(ended: Result<Result<(), GroupError>, Unavailable>) -> ErrorCode {
     match ended {
@@ -302,16 +280,5 @@ pub fn unavailable(unavailable: Unavailable) -> ErrorCode {
         Unavailable::NotCoordinator => ErrorCode::NotCoordinator,
         Unavailable::Loading => ErrorCode::CoordinatorLoadInProgress,
         Unavailable::Unreadable => ErrorCode::CoordinatorNotAvailable,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_partition_that_had_to_wait_for_another_is_to_be_tried_again() {
-        let later = ErrorCode::NotEnoughReplicas;
-        assert_eq!(unverified(ErrorCode::OperationNotAttempted, InTxn::Add, true, later), later);
     }
 }

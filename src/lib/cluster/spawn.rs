@@ -29,8 +29,10 @@ pub const OWNER: &str = "KLOG_CLUSTER_OWNER";
 pub const CLIENTS: i32 = 3;
 /// See [`CLIENTS`].
 pub const NODES: i32 = 4;
-/// How much of a dead node's talk is shown, in bytes.
-const LAST_WORDS_BYTES_MAX: u64 = 4096;
+/// How much of a failed node's log is shown, in bytes.
+const LAST_WORDS_BYTES_MAX: usize = 4096;
+/// How much of the end of the log is searched for warnings and errors, in bytes.
+const TAIL_BYTES_MAX: u64 = 64 << 10;
 
 /// What a node's process is started with.
 pub struct Start<'a> {
@@ -133,9 +135,13 @@ fn c_strings<'a>(words: impl Iterator<Item = &'a OsStr>) -> io::Result<Vec<CStri
     words.map(|word| CString::new(word.as_bytes()).map_err(io::Error::other)).collect()
 }
 
-/// The end of what a node wrote since its log had `from` bytes.
+/// The end of what a node wrote since its log had `from` bytes, without the events below warning level.
 pub fn last_words(log: &Path, from: u64) -> String {
-    tail(log, from).unwrap_or_default()
+    let is_routine = |line: &str| matches!(line.split_whitespace().nth(1), Some("INFO" | "DEBUG" | "TRACE"));
+    let tail = tail(log, from).unwrap_or_default();
+    let starts_mid_line = from.saturating_add(TAIL_BYTES_MAX) < log_len(log);
+    let mut text = tail.lines().skip(usize::from(starts_mid_line)).filter(|line| !is_routine(line)).collect::<Vec<_>>().join("\n");
+    text.split_off(text.ceil_char_boundary(text.len().saturating_sub(LAST_WORDS_BYTES_MAX)))
 }
 
 /// How long the log is now.
@@ -146,9 +152,9 @@ pub fn log_len(log: &Path) -> u64 {
 fn tail(path: &Path, from: u64) -> io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(from.max(length.saturating_sub(LAST_WORDS_BYTES_MAX)).min(length)))?;
+    file.seek(SeekFrom::Start(from.max(length.saturating_sub(TAIL_BYTES_MAX)).min(length)))?;
     let mut bytes = Vec::new();
-    file.take(LAST_WORDS_BYTES_MAX).read_to_end(&mut bytes)?;
+    file.take(TAIL_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned())
 }
 
@@ -169,6 +175,15 @@ pub fn secret_of_nodes(home: &Path) -> Option<String> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn routine_events_do_not_hide_why_a_node_failed() {
+        let log = tempfile::NamedTempFile::new().expect("a file");
+        let routine = "2027-01-02T12:00:00Z  INFO klog::metadata: ISR changed\n".repeat(1000);
+        let warning = "2027-01-02T12:00:00Z  WARN klog::broker: the cause";
+        fs::write(&log, format!("{routine}{warning}\n{routine}klog: failed\n")).expect("writes");
+        assert_eq!(last_words(log.path(), 0), format!("{warning}\nklog: failed"));
+    }
 
     #[test]
     fn last_words_are_the_end_of_a_long_log() {

@@ -3,6 +3,7 @@
 //!
 //! The contract: [`Quorum::drain`] writes and syncs vote, entries and truncation *before* it hands out the messages that speak of them.
 
+mod logging;
 mod message;
 mod quorum;
 mod store;

@@ -106,8 +106,8 @@ impl<D: Disk> Quorum<D> {
         };
         let members = BTreeMap::from([(applied, kept.members.clone())]);
         let state = kept.snapshot.as_ref().map(|snapshot| Output::Restore { index: applied, state: snapshot.data.clone() });
-        let silent = slog::Logger::root(slog::Discard, slog::o!());
-        let node = RawNode::new(&settings, Store::new(kept), &silent)
+        let logger = super::logging::logger(config.me);
+        let node = RawNode::new(&settings, Store::new(kept), &logger)
             .map_err(|_| RaftError::BadConfig { what: "the stored members do not form a valid quorum" })?;
         let mut quorum = Quorum {
             random: fastrand::Rng::with_seed(config.seed),

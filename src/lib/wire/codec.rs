@@ -208,6 +208,10 @@ pub trait Wire: Sized {
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
         None
     }
+    /// The first non-zero error code in a response, at any depth, in field order.
+    fn first_error_code(&self) -> Option<i16> {
+        None
+    }
 }
 
 /// A value that may be null in some versions.
@@ -251,7 +255,8 @@ impl Wire for Uuid {
 
 /// A type whose null is a length of its own: implements [`Wire`] by way of [`Nullable`].
 macro_rules! by_length {
-    ([$($g:tt)*] $t:ty) => { impl<$($g)*> Wire for $t {
+    ([$($g:tt)*] $t:ty $(, $method:item)?) => { impl<$($g)*> Wire for $t {
+        $($method)?
         fn put(&self, v: Version, out: &mut Writer) {
             Self::put_nullable(Some(self), v, out);
         }
@@ -292,7 +297,7 @@ impl Nullable for Bytes {
     }
 }
 
-by_length!([T: Wire] Vec<T>);
+by_length!([T: Wire] Vec<T>, fn first_error_code(&self) -> Option<i16> { self.iter().find_map(T::first_error_code) });
 impl<T: Wire> Nullable for Vec<T> {
     fn put_nullable(value: Option<&Self>, v: Version, out: &mut Writer) {
         out.put_length(v, false, value.map(Vec::len));
@@ -398,6 +403,10 @@ macro_rules! message {
                 }
                 Ok(message)
             }
+            #[inline]
+            fn first_error_code(&self) -> Option<i16> {
+                None$(.or(message!(@error self, $field, [$($null)?])))*
+            }
             #[allow(unused_mut, unused_assignments)]
             fn throttle_time_ms(&mut self) -> Option<&mut i32> {
                 let mut place = None;
@@ -440,6 +449,10 @@ macro_rules! message {
 
     (@throttle $place:ident, $self:ident, throttle_time_ms) => { $place = Some(&mut $self.throttle_time_ms) };
     (@throttle $place:ident, $self:ident, $field:ident) => {};
+    (@error $self:ident, error_code, []) => { ($self.error_code != 0).then_some($self.error_code) };
+    (@error $self:ident, partition_error_code, []) => { ($self.partition_error_code != 0).then_some($self.partition_error_code) };
+    (@error $self:ident, $field:ident, []) => { $crate::wire::codec::Wire::first_error_code(&$self.$field) };
+    (@error $self:ident, $field:ident, [$null:expr]) => { $self.$field.as_ref().and_then($crate::wire::codec::Wire::first_error_code) };
     (@default) => { Default::default() };
     (@default $default:expr) => { $default };
 

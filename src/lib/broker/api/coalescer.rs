@@ -1,0 +1,48 @@
+//! Write coalescing for pipelined Produce requests.
+
+use std::sync::Arc;
+
+use crate::broker::storage::partition::Partition;
+
+use super::gaps::Gaps;
+
+/// A buffered append could not be written.
+pub struct Unwritten;
+
+/// Coalesces the appends of pipelined Produce requests into one write per partition. No response may be sent until [`Self::end`] has
+/// succeeded.
+#[derive(Default)]
+pub struct WriteCoalescer {
+    /// Whether another complete Produce request is already in the read buffer.
+    pub more: bool,
+    /// Whether the last Produce had acks=0.
+    pub is_unanswered: bool,
+    /// Recently rejected batches, which later ones must not overtake.
+    pub gaps: Gaps,
+    open: Vec<Arc<Partition>>,
+}
+
+impl WriteCoalescer {
+    /// Records that `partition` has a buffered append.
+    pub fn gathered(&mut self, partition: &Arc<Partition>) {
+        if !self.open.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
+            self.open.push(Arc::clone(partition));
+        }
+    }
+
+    /// Writes all buffered appends. If this fails, the pending responses must not be sent, because they report success.
+    pub fn end(&mut self) -> Result<(), Unwritten> {
+        let mut all = Ok(());
+        for partition in self.open.drain(..) {
+            all = all.and(partition.publish().map_err(|_| Unwritten));
+        }
+        all
+    }
+}
+
+/// A connection that ends leaves nothing unwritten.
+impl Drop for WriteCoalescer {
+    fn drop(&mut self) {
+        let _ = self.end();
+    }
+}

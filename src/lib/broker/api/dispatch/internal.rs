@@ -1,0 +1,64 @@
+//! klog's own inter-broker APIs. Only a caller that has proved the cluster secret reaches them.
+
+use std::sync::Arc;
+
+use crate::broker::api::buffer::ResponseBuffer;
+use crate::broker::api::context::Context;
+use crate::broker::api::reply::{Close, Reply, Responder};
+use crate::broker::drivers::quorum::{DriverAsk, answer_control};
+use crate::raft::Message;
+use crate::wire::api::ApiKey;
+use crate::wire::api::k30000_raft::RaftRequest;
+use crate::wire::api::k30003_faults::FaultsResponse;
+use crate::wire::codec::{Reader, Wire};
+
+use super::forward;
+
+/// Whether a key is one of these.
+pub fn serves(api: ApiKey) -> bool {
+    matches!(api, ApiKey::Raft | ApiKey::Control | ApiKey::Forward | ApiKey::Faults)
+}
+
+/// Starts an inter-broker request.
+pub fn begin(cx: &Arc<Context>, responder: Responder, body: Reader, out: &mut ResponseBuffer) -> Result<Reply, Close> {
+    match responder.api {
+        ApiKey::Faults => {
+            cx.node.peers.faults().set(&responder.decode(cx, body)?);
+            Ok(responder.send_unthrottled(cx, &FaultsResponse {}, &[], out))
+        }
+        ApiKey::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
+        ApiKey::Control => {
+            let (peer, request, cx) = (cx.peer.ok_or(Close)?, responder.decode(cx, body)?, cx.clone());
+            Ok(Reply::Pending(Box::pin(async move {
+                let response = answer_control(&cx.node.controller_client, peer, request).await.ok_or(Close)?;
+                Ok(encode(&cx, responder, &response))
+            })))
+        }
+        ApiKey::Forward => {
+            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &forward::answer(&cx, request).await)) })))
+        }
+        _ => Err(Close),
+    }
+}
+
+/// The throttle time in a Forward response is meant for the client, and must not mute the connection between the nodes.
+fn encode(cx: &Context, responder: Responder, response: &impl Wire) -> ResponseBuffer {
+    let mut out = ResponseBuffer::default();
+    responder.send_unthrottled(cx, response, &[], &mut out);
+    out
+}
+
+/// Hands a node's messages to the quorum, if they are its own.
+fn receive(cx: &Context, request: RaftRequest) -> Result<(), Close> {
+    let peer = cx.peer.ok_or(Close)?;
+    for bytes in request.messages {
+        let message = Message::decode(bytes).map_err(|_| Close)?;
+        if message.from() != peer {
+            return Err(Close);
+        }
+        // Where too much waits it is lost: the quorum sends again what it needs.
+        let _ = cx.node.quorum.driver.give(DriverAsk::Receive(message));
+    }
+    Ok(())
+}

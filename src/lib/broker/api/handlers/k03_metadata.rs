@@ -1,0 +1,218 @@
+//! Key 3, Metadata: the nodes, and the topics with their leaders.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::api::quotas::Mutations;
+use crate::broker::storage::TRANSACTIONS_TOPIC;
+use crate::controller::{ClusterImage, Topic};
+use crate::types::{BrokerId, TopicId, TopicName, Uuid};
+use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic, ResponseBroker, ResponsePartition, ResponseTopic};
+use crate::wire::error::ErrorCode;
+
+use super::{cluster_operations, controller_id, offline};
+
+/// The first version in which a topic may be asked for by its id.
+const BY_ID_FROM: i16 = 12;
+/// The first in which a client is told that a leader lacks its listener.
+const NOT_FOUND_FROM: i16 = 6;
+/// Before it a client cannot forbid the creation of topics.
+const CREATION_ASKED_FROM: i16 = 4;
+/// How long an answer waits until the leaderships of a dead node are given to others.
+const ELECTION_WAIT: Duration = Duration::from_millis(400);
+/// How long it waits before the node is asked again whether it lives.
+const ASKED_AGAIN_AFTER: Duration = Duration::from_millis(20);
+
+/// Which topics are asked for.
+enum Asked {
+    All,
+    Names(Vec<String>),
+    Ids(Vec<TopicId>),
+    /// It cannot be said: each is answered with an error.
+    Badly(Vec<RequestTopic>),
+}
+
+/// Answers with what the image shows; a topic that is not there is made, and the client asks again (P15).
+pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
+    let image = of_the_living(cx).await;
+    let with_operations = |name: &str, topic: ResponseTopic| match request.include_topic_authorized_operations {
+        true => ResponseTopic { topic_authorized_operations: cx.operations(On::Topic(name)), ..topic },
+        false => topic,
+    };
+    let unreachable: Vec<BrokerId> = image.brokers().map(|broker| broker.id).filter(|id| cx.address_of(*id, &image).is_none()).collect();
+    // Older clients do not know the code, and would not ask again.
+    let not_found = if version < NOT_FOUND_FROM { ErrorCode::LeaderNotAvailable } else { ErrorCode::ListenerNotFound };
+    let shown = |topic: &Topic| with_operations(topic.name.as_str(), known(&image, topic, &unreachable, not_found));
+    let may_see = |name: &str| cx.may(AclOperation::Describe, On::Topic(name));
+    let creates = (version < CREATION_ASKED_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
+    let topics = match asked(version, request.topics) {
+        // Who may not know of a topic is not told that it is there.
+        Asked::All => image
+            .topics()
+            .filter(|topic| cx.has_right(AclOperation::Describe, On::Topic(topic.name.as_str())))
+            .map(|topic| shown(topic))
+            .collect(),
+        Asked::Names(names) => {
+            let mut new = Vec::new();
+            let answers = names.iter().map(|name| match (may_see(name), image.topic(name)) {
+                (Err(code), _) => failed(code, Some(name), Uuid::ZERO),
+                (Ok(()), Some(topic)) => shown(topic),
+                (Ok(()), None) if !creates => with_operations(name, unknown(name)),
+                (Ok(()), None) => match may_create(cx, name) {
+                    Err(code) => failed(code, Some(name), Uuid::ZERO),
+                    Ok(()) => {
+                        new.push(name.as_str());
+                        with_operations(name, unknown(name))
+                    }
+                },
+            });
+            let answers = answers.collect();
+            create(cx, new).await;
+            answers
+        }
+        Asked::Ids(ids) => {
+            let answers = ids.iter().map(|id| match image.topic_by_id(*id) {
+                None => failed(ErrorCode::UnknownTopicId, None, *id),
+                Some(topic) => may_see(topic.name.as_str()).map_or_else(|code| failed(code, None, *id), |()| shown(topic)),
+            });
+            answers.collect()
+        }
+        Asked::Badly(topics) => topics.into_iter().map(bad).collect(),
+    };
+    // Nothing in a request tells a transaction's producer from an admin client, so only a cluster without transactions spares the latter.
+    let may_await_stopped = cx.is_librdkafka.load(Ordering::Relaxed) && image.topic(TRANSACTIONS_TOPIC).is_some();
+    MetadataResponse {
+        // Whom nobody can reach is not shown for long.
+        brokers: image
+            .brokers()
+            .filter(|broker| cx.node.metadata.is_named(broker, may_await_stopped))
+            .filter_map(|broker| node(cx, broker.id, &image))
+            .collect(),
+        cluster_id: Some(image.cluster_id().to_string()),
+        controller_id: controller_id(cx, &image),
+        topics,
+        cluster_authorized_operations: cluster_operations(cx, request.include_cluster_authorized_operations),
+        ..MetadataResponse::default()
+    }
+}
+
+/// The image, once the nodes that are dead have no leaderships in it, if that comes soon. A client that loses its connection to a leader asks
+/// at once who leads now; told that it is the dead one, it would turn to that again and rest before it asks the next time. It may have
+/// noticed before we did, so the other nodes are asked whether they live.
+async fn of_the_living(cx: &Context) -> Arc<ClusterImage> {
+    let deadline = Instant::now() + ELECTION_WAIT;
+    let mut seen = cx.node.metadata.watch();
+    loop {
+        let image = seen.borrow_and_update().image.clone();
+        let dead = dead(cx, &image).await;
+        let over = |image: &ClusterImage| dead.iter().all(|id| image.broker(*id).is_none_or(|broker| broker.fenced));
+        // A quorum that is not there takes longer; then what is known is said.
+        if over(&cx.node.image()) || deadline <= Instant::now() {
+            return cx.node.image();
+        }
+        // Who only lost a connection, or is back already, is asked again.
+        let again = deadline.min(Instant::now() + ASKED_AGAIN_AFTER);
+        let _ = tokio::time::timeout_at(again, seen.wait_for(|seen| over(&seen.image))).await;
+    }
+}
+
+/// Those of the nodes that serve, as the image has it, that do not live.
+async fn dead(cx: &Context, image: &ClusterImage) -> Vec<BrokerId> {
+    let others = image.brokers().map(|broker| broker.id).filter(|id| *id != cx.node.id());
+    let serving = others.filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
+    let mut asking: JoinSet<Option<BrokerId>> = JoinSet::new();
+    for id in serving {
+        let node = cx.node.clone();
+        asking.spawn(async move { (!node.peers.may_live(id).await).then_some(id) });
+    }
+    asking.join_all().await.into_iter().flatten().collect()
+}
+
+/// In version 0 an empty list asks for all, later null does and an empty one asks for none (P14).
+fn asked(version: i16, topics: Option<Vec<RequestTopic>>) -> Asked {
+    let Some(topics) = topics else { return Asked::All };
+    if version == 0 && topics.is_empty() {
+        return Asked::All;
+    }
+    let by_id = topics.iter().any(|topic| topic.topic_id != Uuid::ZERO);
+    if by_id && BY_ID_FROM <= version {
+        let mut seen = BTreeSet::new();
+        let ids = topics.into_iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO);
+        return Asked::Ids(ids.filter(|id| seen.insert(*id)).collect());
+    }
+    if by_id || topics.iter().any(|topic| topic.name.is_none()) {
+        return Asked::Badly(topics);
+    }
+    let mut seen = BTreeSet::new();
+    Asked::Names(topics.into_iter().filter_map(|topic| topic.name).filter(|name| seen.insert(name.clone())).collect())
+}
+
+/// Whoever may make any topic, or this one.
+fn may_create(cx: &Context, name: &str) -> Result<(), ErrorCode> {
+    if cx.has_right(AclOperation::Create, On::Cluster) { Ok(()) } else { cx.may(AclOperation::Create, On::Topic(name)) }
+}
+
+async fn create(cx: &Context, mut new: Vec<&str>) {
+    new.retain(|name| TopicName::new(name).is_ok());
+    let each_count = usize::try_from(cx.node.settings().num_partitions).unwrap_or(0);
+    let Mutations { allowed: new, mut charge, .. } = cx.node.quotas.mutate(cx, new, true, |_| each_count);
+    if !new.is_empty() {
+        // Whatever comes of it, this answer says that they are not there yet; the client's next request sees the outcome.
+        let _ = cx.node.controller_client.create_on_demand(&new).await;
+        let image = cx.node.image();
+        charge.keep(cx, each_count * new.iter().filter(|name| image.topic(name).is_some()).count());
+    }
+}
+
+fn node(cx: &Context, id: BrokerId, image: &ClusterImage) -> Option<ResponseBroker> {
+    let (host, port) = cx.address_of(id, image)?;
+    let rack = image.broker(id).and_then(|broker| broker.rack.clone());
+    Some(ResponseBroker { node_id: id.get(), host, port: port.into(), rack })
+}
+
+/// A partition whose leader is `unreachable` for this client has none, and the code `not_found`.
+fn known(image: &ClusterImage, topic: &Topic, unreachable: &[BrokerId], not_found: ErrorCode) -> ResponseTopic {
+    let error = |leader: Option<BrokerId>| match leader {
+        Some(leader) if unreachable.contains(&leader) => not_found,
+        Some(_) => ErrorCode::None,
+        None => ErrorCode::LeaderNotAvailable,
+    };
+    let partitions = topic.partitions.iter().zip(0..).map(|(partition, index)| ResponsePartition {
+        error_code: error(partition.leader).code(),
+        partition_index: index,
+        leader_id: partition.leader.filter(|leader| !unreachable.contains(leader)).map_or(-1, BrokerId::get),
+        leader_epoch: partition.leader_epoch.get(),
+        replica_nodes: partition.replicas.iter().map(|id| id.get()).collect(),
+        isr_nodes: partition.isr.iter().map(|id| id.get()).collect(),
+        offline_replicas: offline(image, &partition.replicas),
+    });
+    ResponseTopic {
+        name: Some(topic.name.to_string()),
+        topic_id: topic.id,
+        is_internal: topic.name.is_internal(),
+        partitions: partitions.collect(),
+        ..ResponseTopic::default()
+    }
+}
+
+fn unknown(name: &str) -> ResponseTopic {
+    let error = if TopicName::new(name).is_ok() { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+    failed(error, Some(name), Uuid::ZERO)
+}
+
+fn failed(code: ErrorCode, name: Option<&str>, topic_id: TopicId) -> ResponseTopic {
+    ResponseTopic { error_code: code.code(), name: name.map(str::to_owned), topic_id, ..ResponseTopic::default() }
+}
+
+fn bad(topic: RequestTopic) -> ResponseTopic {
+    let error_code = ErrorCode::InvalidRequest.code();
+    ResponseTopic { error_code, name: Some(topic.name.unwrap_or_default()), topic_id: topic.topic_id, ..ResponseTopic::default() }
+}

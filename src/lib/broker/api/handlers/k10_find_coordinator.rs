@@ -1,0 +1,64 @@
+//! Key 10, FindCoordinator: which node keeps a group, or a transactional id. The first who asks has the topic made
+//! that holds them.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::storage::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::types::BrokerId;
+use crate::wire::api::k10_find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse, ResponseCoordinator};
+use crate::wire::error::ErrorCode;
+
+/// From here on a request may name several keys.
+const KEYS_FROM: i16 = 4;
+/// A key that names a consumer group.
+const GROUP: i8 = 0;
+/// A key that names a transactional id.
+const TRANSACTION: i8 = 1;
+
+/// Names the coordinator of each key.
+pub async fn handle(cx: &Context, version: i16, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+    let keys = if version < KEYS_FROM { vec![request.key] } else { request.coordinator_keys };
+    let mut coordinators = Vec::with_capacity(keys.len());
+    for key in keys {
+        coordinators.push(match find(cx, request.key_type, &key).await {
+            Ok(node) => here(cx, node, key),
+            Err(code) => nowhere(key, code),
+        });
+    }
+    if KEYS_FROM <= version {
+        return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
+    }
+    let ResponseCoordinator { node_id, host, port, error_code, error_message, key: _ } = coordinators.swap_remove(0);
+    // The older form says "NONE" where the newer one says nothing.
+    let error_message = if error_code == 0 { Some(ErrorCode::None.name().to_owned()) } else { error_message };
+    FindCoordinatorResponse { node_id, host, port, error_code, error_message, ..FindCoordinatorResponse::default() }
+}
+
+async fn find(cx: &Context, key_type: i8, key: &str) -> Result<BrokerId, ErrorCode> {
+    let (topic, on) = match key_type {
+        GROUP => (OFFSETS_TOPIC, On::Group(key)),
+        TRANSACTION => (TRANSACTIONS_TOPIC, On::Transaction(key)),
+        _ => return Err(ErrorCode::InvalidRequest),
+    };
+    cx.may(AclOperation::Describe, on)?;
+    if cx.node.image().topic(topic).is_none() {
+        // Somebody else may be quicker; all that counts is whether it is there afterwards.
+        let _ = cx.node.controller_client.create_on_demand(&[topic]).await;
+    }
+    cx.node.metadata.leader_of_key(topic, key).ok_or(ErrorCode::CoordinatorNotAvailable)
+}
+
+fn here(cx: &Context, node: BrokerId, key: String) -> ResponseCoordinator {
+    let Some((host, port)) = cx.address_of(node, &cx.node.image()) else { return nowhere(key, ErrorCode::CoordinatorNotAvailable) };
+    let (error_code, error_message) = (ErrorCode::None.code(), Some(String::new()));
+    ResponseCoordinator { key, node_id: node.get(), host, port: port.into(), error_code, error_message }
+}
+
+fn nowhere(key: String, code: ErrorCode) -> ResponseCoordinator {
+    let message = match code {
+        ErrorCode::CoordinatorNotAvailable => "The coordinator is not available.".to_owned(),
+        other => other.name().to_owned(),
+    };
+    ResponseCoordinator { key, node_id: -1, host: String::new(), port: -1, error_code: code.code(), error_message: Some(message) }
+}

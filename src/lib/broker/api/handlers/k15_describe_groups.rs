@@ -1,0 +1,66 @@
+//! Key 15, DescribeGroups: the members of groups, and what they were given.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::group::{Described, DescribedMember, GroupError, GroupState, Groups, InstanceId};
+use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, ResponseGroup, ResponseMember};
+
+use super::{NOT_ASKED, once};
+
+/// From here on a group that is not there is an error; before, it is a dead one.
+const MISSING_GROUPS_FROM: i16 = 6;
+
+/// Describes each group.
+pub async fn handle(cx: &Context, version: i16, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    let mut groups = Vec::with_capacity(request.groups.len());
+    for group_id in once(request.groups, String::clone) {
+        if let Err(code) = cx.may(AclOperation::Describe, On::Group(&group_id)) {
+            groups.push(ResponseGroup { error_code: code.code(), group_id, ..ResponseGroup::default() });
+            continue;
+        }
+        let operations = if request.include_authorized_operations { cx.operations(On::Group(&group_id)) } else { NOT_ASKED };
+        let describe = |groups: &Groups| groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some());
+        let described = match cx.node.group_service.read_group(&group_id, describe).await {
+            Ok(Ok(described)) => known(group_id, described),
+            Ok(Err(is_of_consumers)) => missing(version, group_id, is_of_consumers),
+            Err(unavailable) => {
+                ResponseGroup { error_code: to_wire::unavailable(unavailable).code(), group_id, ..ResponseGroup::default() }
+            }
+        };
+        groups.push(ResponseGroup { authorized_operations: operations, ..described });
+    }
+    DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
+}
+
+fn known(group_id: String, described: Described) -> ResponseGroup {
+    ResponseGroup {
+        group_id,
+        group_state: described.state.name().to_owned(),
+        protocol_type: described.protocol_type.to_string(),
+        protocol_data: described.protocol.as_deref().unwrap_or_default().to_owned(),
+        members: described.members.into_iter().map(member).collect(),
+        ..ResponseGroup::default()
+    }
+}
+
+fn member(member: DescribedMember) -> ResponseMember {
+    ResponseMember {
+        member_id: member.id.to_string(),
+        group_instance_id: member.instance.as_ref().map(InstanceId::to_string),
+        client_id: member.client_id.to_string(),
+        client_host: member.client_host.to_string(),
+        member_metadata: member.metadata,
+        member_assignment: member.assignment,
+    }
+}
+
+fn missing(version: i16, group_id: String, is_of_consumers: bool) -> ResponseGroup {
+    let dead = ResponseGroup { group_state: GroupState::Dead.name().to_owned(), ..ResponseGroup::default() };
+    if version < MISSING_GROUPS_FROM {
+        return ResponseGroup { group_id, ..dead };
+    }
+    let error_message = Some(format!("Group {group_id} {}.", if is_of_consumers { "is not a classic group" } else { "not found" }));
+    ResponseGroup { error_code: to_wire::group(GroupError::GroupNotFound).code(), error_message, group_id, ..dead }
+}

@@ -1,0 +1,46 @@
+//! Key 16, ListGroups: the groups that this node coordinates.
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::group::Listed;
+use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+
+/// Kafka's word for groups whose members assign among themselves.
+const CLASSIC: &str = "classic";
+/// Its word for groups to which the coordinator assigns.
+const CONSUMER: &str = "consumer";
+
+/// Lists the groups of the states and types asked for, or all of them. Neither filter cares for upper and lower case.
+pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> ListGroupsResponse {
+    let lower = |words: &[String]| words.iter().map(|word| word.to_ascii_lowercase()).collect::<BTreeSet<_>>();
+    let (types, states) = (lower(&request.types_filter), lower(&request.states_filter));
+    let is_wanted = |wanted: &BTreeSet<String>, word: &str| wanted.is_empty() || wanted.contains(&word.to_ascii_lowercase());
+    let sees_all = cx.has_right(AclOperation::Describe, On::Cluster);
+    let may_see = |one: &Listed| sees_all || cx.has_right(AclOperation::Describe, On::Group(&one.group));
+    let found = cx.node.group_service.read_groups(|groups| {
+        let wanted = groups.list().filter(|one| is_wanted(&types, kind(one)) && is_wanted(&states, one.state.name()) && may_see(one));
+        wanted.map(group).collect::<Vec<_>>()
+    });
+    match found.await {
+        Ok(groups) => ListGroupsResponse { groups: groups.into_iter().flatten().collect(), ..ListGroupsResponse::default() },
+        Err(unavailable) => ListGroupsResponse { error_code: to_wire::unavailable(unavailable).code(), ..ListGroupsResponse::default() },
+    }
+}
+
+fn kind(listed: &Listed) -> &'static str {
+    if listed.is_assigned_to { CONSUMER } else { CLASSIC }
+}
+
+fn group(listed: Listed) -> ResponseGroup {
+    let group_type = kind(&listed).to_owned();
+    ResponseGroup {
+        group_id: listed.group.to_string(),
+        protocol_type: listed.protocol_type.to_string(),
+        group_state: listed.state.name().to_owned(),
+        group_type,
+    }
+}

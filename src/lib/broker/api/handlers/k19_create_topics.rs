@@ -1,0 +1,103 @@
+//! Key 19, CreateTopics.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::api::quotas::Mutations;
+use crate::broker::to_wire;
+use crate::config::{Scope, Settings, keys};
+use crate::controller::{Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, Sending};
+use crate::wire::api::k19_create_topics::{CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic};
+use crate::wire::error::ErrorCode;
+
+use super::configs::source_number;
+use super::{NOT_AUTHORIZED, OVER_QUOTA};
+
+/// The first version whose clients know what to do when they are over their quota (KIP-599).
+const REFUSED_FROM: i16 = 6;
+
+/// Makes topics, or says what would come of it.
+pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) -> CreateTopicsResponse {
+    // One whose number has no room is made under an id of chance: no request may make so many, so nothing hangs on knowing it again.
+    let sending = |item: usize| u16::try_from(item).ok().and_then(|item| cx.sending(item));
+    let new = request.topics.into_iter().enumerate().map(|(item, topic)| new_topic(topic, sending(item)));
+    let makes_all = cx.has_right(AclOperation::Create, On::Cluster);
+    let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) =
+        new.partition(|topic| makes_all || cx.may(AclOperation::Create, On::Topic(&topic.name)).is_ok());
+    let image = cx.node.image();
+    let count = |topic: &NewTopic| match (topic.partitions, topic.assignments.len()) {
+        _ if request.validate_only || image.topic(&topic.name).is_some() => 0,
+        (Some(count), 0) => usize::try_from(count).unwrap_or(0),
+        (None, 0) => usize::try_from(cx.node.settings().num_partitions).unwrap_or(0),
+        (_, count) => count,
+    };
+    let Mutations { allowed: topics, refused, mut charge } = cx.node.quotas.mutate(cx, topics, REFUSED_FROM <= version, count);
+    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let reply = cx.node.controller_client.control(Command::CreateTopics { topics, validate_only: request.validate_only }).await;
+    let mut topics: Vec<ResponseTopic> = match reply {
+        Ok(Reply::Created(made)) => {
+            let created = made.iter().filter_map(|(_, made)| usize::try_from(made.as_ref().ok()?.partitions_count).ok());
+            charge.keep(cx, created.sum());
+            let image = cx.node.image();
+            made.into_iter()
+                .map(|(name, made)| match made {
+                    Ok(created) => answer(cx, &image, name, &created),
+                    Err(refusal) => failed(name, to_wire::refusal(&refusal).code(), refusal.to_string()),
+                })
+                .collect()
+        }
+        Ok(other) => unreachable!("CreateTopics is answered by Created, not {other:?}"),
+        Err(error) => names.into_iter().map(|name| failed(name, to_wire::control(&error).code(), error.to_string())).collect(),
+    };
+    let code = ErrorCode::TopicAuthorizationFailed;
+    topics.extend(denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())));
+    topics.extend(refused.into_iter().map(|topic| failed(topic.name, ErrorCode::ThrottlingQuotaExceeded.code(), OVER_QUOTA.to_owned())));
+    CreateTopicsResponse { topics, throttle_time_ms: charge.throttle_ms() }
+}
+
+fn new_topic(topic: RequestTopic, sending: Option<Sending>) -> NewTopic {
+    let assignments = topic.assignments.into_iter();
+    NewTopic {
+        name: topic.name,
+        partitions: Some(topic.num_partitions).filter(|count| *count != -1),
+        replication: if topic.replication_factor == -1 { Replication::Default } else { Replication::Exactly(topic.replication_factor) },
+        assignments: assignments.map(|row| Assignment { partition: row.partition_index, replicas: row.broker_ids }).collect(),
+        settings: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
+        sending,
+    }
+}
+
+fn answer(cx: &Context, image: &ClusterImage, name: String, created: &Created) -> ResponseTopic {
+    if !cx.has_right(AclOperation::DescribeConfigs, On::Topic(&name)) {
+        let code = ErrorCode::TopicAuthorizationFailed;
+        let (topic_config_error_code, topic_id) = (code.code(), created.id);
+        return ResponseTopic { name, topic_id, topic_config_error_code, configs: Some(Vec::new()), ..ResponseTopic::default() };
+    }
+    ResponseTopic {
+        name,
+        topic_id: created.id,
+        num_partitions: created.partitions_count,
+        replication_factor: created.replicas_count,
+        configs: Some(configs(cx, image, &created.settings)),
+        ..ResponseTopic::default()
+    }
+}
+
+fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<ResponseConfig> {
+    let layers = cx.node.metadata.layers(image);
+    let entries = keys(Scope::Topic).map(|key| layers.own_entry(key, settings));
+    entries
+        .map(|entry| ResponseConfig {
+            name: entry.key.name.to_owned(),
+            value: entry.value,
+            read_only: false,
+            config_source: source_number(entry.source),
+            is_sensitive: entry.key.is_sensitive(),
+        })
+        .collect()
+}
+
+/// Null configs make Java's admin client fail, so there are none, but not null (protocol §5.3).
+fn failed(name: String, error_code: i16, message: String) -> ResponseTopic {
+    ResponseTopic { name, error_code, error_message: Some(message), configs: Some(Vec::new()), ..ResponseTopic::default() }
+}

@@ -1,0 +1,136 @@
+//! Key 20, DeleteTopics.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::api::quotas::Mutations;
+use crate::broker::to_wire;
+use crate::controller::{ClusterImage, Command, Refusal, Reply, TopicKey};
+use crate::types::Uuid;
+use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic};
+use crate::wire::error::ErrorCode;
+
+use super::{NOT_AUTHORIZED, OVER_QUOTA};
+
+/// The first version that knows that deletion can be disabled.
+const DISABLED_FROM: i16 = 3;
+
+/// The first version whose clients know what to do when they are over their quota (KIP-599).
+const REFUSED_FROM: i16 = 5;
+
+/// Removes topics by name or by id.
+pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+    let (mut keys, mut responses) = (Vec::new(), Vec::new());
+    keys.extend(request.topic_names.into_iter().map(TopicKey::Name));
+    for topic in request.topics {
+        match topic {
+            RequestTopic { name: Some(name), topic_id: Uuid::ZERO } => keys.push(TopicKey::Name(name)),
+            RequestTopic { name: None, topic_id } => keys.push(TopicKey::Id(topic_id)),
+            RequestTopic { name: Some(_), topic_id } => responses.push(ResponseTopic {
+                topic_id,
+                error_code: ErrorCode::InvalidRequest.code(),
+                error_message: Some("You may not specify both topic name and topic id.".to_owned()),
+                ..ResponseTopic::default()
+            }),
+        }
+    }
+    let image = cx.node.image();
+    keys.retain(|key| match may_delete(cx, &image, key) {
+        Ok(()) => true,
+        Err(refused) => {
+            responses.push(refused);
+            false
+        }
+    });
+    let count = |key: &TopicKey| {
+        let topic = match key {
+            TopicKey::Name(name) => image.topic(name),
+            TopicKey::Id(id) => image.topic_by_id(*id),
+        };
+        topic.map_or(0, |topic| topic.partitions.len())
+    };
+    let Mutations { allowed: keys, refused, mut charge } = cx.node.quotas.mutate(cx, keys, REFUSED_FROM <= version, count);
+    responses.extend(refused.into_iter().map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())));
+    match cx.node.controller_client.control(Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside }).await {
+        Ok(Reply::Deleted(deleted)) => {
+            charge.keep(cx, deleted.iter().filter(|(_, removed)| removed.is_ok()).map(|(key, _)| count(key)).sum());
+            responses.extend(deleted.into_iter().map(|(key, removed)| match removed {
+                Ok(removed) => ResponseTopic { name: Some(removed.name.to_string()), topic_id: removed.id, ..ResponseTopic::default() },
+                Err(Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. }) if cx.is_sent_again() => named(key),
+                Err(refusal) => failed(key, code(version, &refusal), refusal.to_string()),
+            }));
+        }
+        Ok(other) => unreachable!("DeleteTopics is answered by Deleted, not {other:?}"),
+        Err(error) => responses.extend(keys.into_iter().map(|key| failed(key, to_wire::control(&error), error.to_string()))),
+    }
+    DeleteTopicsResponse { responses, throttle_time_ms: charge.throttle_ms() }
+}
+
+/// The answer to who may not; a topic that one may not know of keeps its name to itself.
+fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), ResponseTopic> {
+    if cx.has_right(AclOperation::Delete, On::Cluster) {
+        return Ok(());
+    }
+    let name = match key {
+        TopicKey::Name(name) => name.as_str(),
+        TopicKey::Id(id) => match image.topic_by_id(*id) {
+            Some(topic) => topic.name.as_str(),
+            None if cx.is_sent_again() => return Err(named(key.clone())),
+            // Race: the topic may be there by the time the controller decides, and nobody has asked whose it is.
+            None => return Err(unknown(key, &Refusal::UnknownTopicId { id: *id })),
+        },
+    };
+    let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
+    match (key, cx.may(AclOperation::Describe, On::Topic(name)), cx.may(AclOperation::Delete, On::Topic(name))) {
+        // By name the answer would tell whether there is such a topic. Who has its id knows that.
+        (TopicKey::Name(_), Err(code), _) | (TopicKey::Id(_), Err(_), Err(code)) => Err(denied(code)),
+        (_, _, Ok(())) => Ok(()),
+        (_, Ok(()), Err(_)) if image.topic(name).is_none() => Err(unknown(key, &Refusal::UnknownTopic { name: name.to_owned() })),
+        (_, Ok(()), Err(code)) => Err(ResponseTopic { name: Some(name.to_owned()), ..denied(code) }),
+    }
+}
+
+fn unknown(key: &TopicKey, refusal: &Refusal) -> ResponseTopic {
+    failed(key.clone(), to_wire::refusal(refusal), refusal.to_string())
+}
+
+fn code(version: i16, refusal: &Refusal) -> ErrorCode {
+    match to_wire::refusal(refusal) {
+        ErrorCode::TopicDeletionDisabled if version < DISABLED_FROM => ErrorCode::InvalidRequest,
+        code => code,
+    }
+}
+
+fn failed(key: TopicKey, code: ErrorCode, message: String) -> ResponseTopic {
+    ResponseTopic { error_code: code.code(), error_message: Some(message), ..named(key) }
+}
+
+fn named(key: TopicKey) -> ResponseTopic {
+    let (name, topic_id) = match key {
+        TopicKey::Name(name) => (Some(name), Uuid::ZERO),
+        TopicKey::Id(id) => (None, id),
+    };
+    ResponseTopic { name, topic_id, ..ResponseTopic::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::{Server, ServerConfig};
+
+    #[tokio::test]
+    async fn a_topic_that_is_not_shown_yet_is_not_anybodys_to_delete() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = [("authorizer.class.name", "StandardAuthorizer"), ("super.users", "User:admin")];
+        let settings = settings.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: folder.path().to_owned(), settings, ..ServerConfig::default() };
+        let server = Server::start(config).await.expect("starts");
+        let cx = Context::of_client(server.node().clone(), server.node().listeners[0].clone(), server.address().ip(), server.address());
+        let before = cx.node.image();
+        cx.node.create_on_demand(&["t"]).await.expect("is made");
+        let key = TopicKey::Id(cx.node.image().topic("t").expect("was made").id);
+        let refused = may_delete(&cx, &before, &key).expect_err("does not get to the controller");
+        assert_eq!(ErrorCode::from(refused.error_code), ErrorCode::UnknownTopicId);
+        server.stop().await.expect("stops");
+    }
+}

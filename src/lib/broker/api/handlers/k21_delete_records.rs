@@ -1,0 +1,104 @@
+//! Key 21, DeleteRecords: raises where a partition's log begins.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::storage::partition::{DeleteRecordsError, Partition, Reader};
+use crate::broker::storage::partitions::Topic;
+use crate::broker::storage::watch::Waiter;
+use crate::broker::to_wire;
+use crate::log::FolderError;
+use crate::os::is_out_of_room;
+use crate::types::Offset;
+use crate::wire::api::k21_delete_records::{
+    DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, ResponsePartition, ResponseTopic,
+};
+use crate::wire::error::ErrorCode;
+
+/// The offset that stands for everything that is committed.
+const HIGH_WATERMARK: i64 = -1;
+
+/// Answers each partition with the offset at which it begins now, on every node that is there.
+pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+    let table = cx.node.partitions.table();
+    let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let mut begun = Vec::new();
+    for topic in request.topics {
+        let may = cx.may(AclOperation::Delete, On::Topic(&topic.name));
+        let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
+        let partitions = topic.partitions.iter().map(|asked| {
+            let deleted = known.and_then(|topic| delete(cx, topic, asked));
+            (asked.partition_index, deleted)
+        });
+        begun.push((topic.name, partitions.collect::<Vec<_>>()));
+    }
+    let is_any = begun.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
+    let noted = if is_any { note(cx).await } else { Ok(()) };
+    let mut response = DeleteRecordsResponse::default();
+    for (name, begun) in begun {
+        let mut partitions = Vec::with_capacity(begun.len());
+        for (partition_index, deleted) in begun {
+            let everywhere = match deleted.and_then(|deleted| noted.map(|()| deleted)) {
+                Ok((partition, start)) => wait(&partition, start, deadline).await,
+                Err(code) => Err(code),
+            };
+            let (low_watermark, code) = everywhere.map_or_else(|code| (-1, code), |low| (low.get(), ErrorCode::None));
+            partitions.push(ResponsePartition { partition_index, low_watermark, error_code: code.code() });
+        }
+        response.topics.push(ResponseTopic { name, partitions });
+    }
+    response
+}
+
+/// Without a note the records would be back after a restart. A full disk is no reason to refuse: this is what makes room.
+async fn note(cx: &Context) -> Result<(), ErrorCode> {
+    match cx.node.partitions.checkpoint_offsets().await {
+        Some(FolderError::Io { source, .. }) if is_out_of_room(&source) => Ok(()),
+        Some(_) => Err(ErrorCode::KafkaStorageError),
+        None => Ok(()),
+    }
+}
+
+/// Waits until the log begins at `start` or later on every replica.
+async fn wait(partition: &Arc<Partition>, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
+    let waiter = Arc::<Waiter>::default();
+    let watch = waiter.watch(0);
+    partition.watch(Reader::Consumer, &watch);
+    loop {
+        let low = partition.low_watermark().map_err(|error| to_wire::delete_records(&error))?;
+        if let Some(low) = low.filter(|low| start <= *low) {
+            return Ok(low);
+        }
+        if tokio::time::timeout_at(deadline, waiter.woken()).await.is_err() {
+            return Err(ErrorCode::RequestTimedOut);
+        }
+    }
+}
+
+fn delete(cx: &Context, topic: &Arc<Topic>, asked: &RequestPartition) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+    if topic.name.is_internal() {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    let not_here = || cx.node.metadata.not_here(Some(topic), asked.partition_index);
+    let partition = topic.partition(asked.partition_index).ok_or_else(not_here)?;
+    // Records of a log that is only compacted are the last of their keys, and not the client's to drop by age.
+    let kept_by_key = partition.with_log(|log| log.config().topic.compact && !log.config().topic.delete);
+    if kept_by_key.ok_or_else(not_here)? {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    let before = match asked.offset {
+        HIGH_WATERMARK => None,
+        offset => Some(Offset::new(offset).ok_or(ErrorCode::OffsetOutOfRange)?),
+    };
+    match partition.delete_records(before) {
+        Ok(start) => Ok((Arc::clone(partition), start)),
+        // It is gone already, which is what was asked for.
+        Err(DeleteRecordsError::OutOfRange { before, start, .. }) if before < start => Ok((Arc::clone(partition), start)),
+        Err(error) => Err(to_wire::delete_records(&error)),
+    }
+}

@@ -1,0 +1,142 @@
+//! Key 24, AddPartitionsToTxn: which partitions a transaction writes to. From version 4 on for several transactions, by brokers and clients.
+
+use tokio::task::JoinSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::drivers::txn::{InTxn, partitions_of, producer_of};
+use crate::broker::to_wire;
+use crate::txn::{Ask, Protocol, Replied};
+use crate::types::{TopicName, TopicPartition, limits};
+use crate::wire::api::k24_add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction, ResponseResultsByPartition,
+    ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
+};
+use crate::wire::error::ErrorCode;
+
+use super::fenced_since;
+
+/// From here on a request holds several transactions.
+const SEVERAL_FROM: i16 = 4;
+/// From here on clients know PRODUCER_FENCED.
+const FENCED_FROM: i16 = 2;
+
+/// Answers each partition of each transaction, in the order of the request.
+pub async fn handle(cx: &Context, version: i16, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+    if SEVERAL_FROM <= version {
+        // Only nodes ask so.
+        if let Err(code) = cx.may(AclOperation::ClusterAction, On::Cluster) {
+            return AddPartitionsToTxnResponse { error_code: code.code(), ..AddPartitionsToTxnResponse::default() };
+        }
+        return several(cx, request.transactions).await;
+    }
+    let one = RequestTransaction {
+        transactional_id: request.v3_and_below_transactional_id,
+        producer_id: request.v3_and_below_producer_id,
+        producer_epoch: request.v3_and_below_producer_epoch,
+        verify_only: false,
+        topics: request.v3_and_below_topics,
+    };
+    let codes = match denied(cx, &one) {
+        Some(codes) => codes,
+        None => join(cx, &one, Protocol::V1).await,
+    };
+    let codes = codes.into_iter().map(|code| fenced_since(FENCED_FROM, version, code)).collect();
+    let results = results(one.topics, codes).into_iter();
+    let results_by_topic_v3_and_below =
+        results.map(|ResponseTopicResult { name, results_by_partition }| ResponseTopic { name, results_by_partition }).collect();
+    AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..AddPartitionsToTxnResponse::default() }
+}
+
+/// The answer to a client that may not write to all of that: nothing is added then.
+fn denied(cx: &Context, transaction: &RequestTransaction) -> Option<Vec<ErrorCode>> {
+    let of_id = cx.may(AclOperation::Write, On::Transaction(&transaction.transactional_id));
+    let of_topic = |name: &str| match TopicName::new(name).is_ok_and(|name| name.is_internal()) {
+        // Their coordinators alone write there, whatever rules there are.
+        true => Err(ErrorCode::TopicAuthorizationFailed),
+        false => cx.may(AclOperation::Write, On::Topic(name)),
+    };
+    let code = |topic: &RequestTopic| of_id.and_then(|()| of_topic(&topic.name)).err();
+    let codes: Vec<(Option<ErrorCode>, usize)> = transaction.topics.iter().map(|topic| (code(topic), topic.partitions.len())).collect();
+    let each = || codes.iter().flat_map(|(code, count)| std::iter::repeat_n(code.unwrap_or(ErrorCode::OperationNotAttempted), *count));
+    (of_id.is_err() || codes.iter().any(|(code, _)| code.is_some())).then(|| each().collect())
+}
+
+/// Some at a time: the records of one are written while those of others are on their way.
+async fn several(cx: &Context, transactions: Vec<RequestTransaction>) -> AddPartitionsToTxnResponse {
+    let mut response = AddPartitionsToTxnResponse::default();
+    let mut transactions = transactions.into_iter();
+    let is_alone = transactions.len() == 1;
+    loop {
+        let mut under_way = JoinSet::new();
+        for (nth, transaction) in transactions.by_ref().take(limits::TRANSACTIONS_AT_ONCE_MAX).enumerate() {
+            let cx = cx.clone();
+            match is_alone {
+                true => response.results_by_transaction.push(one_of_several(&cx, transaction).await),
+                false => drop(under_way.spawn(async move { (nth, one_of_several(&cx, transaction).await) })),
+            }
+        }
+        if under_way.is_empty() {
+            return response;
+        }
+        let mut done = under_way.join_all().await;
+        done.sort_by_key(|(nth, _)| *nth);
+        response.results_by_transaction.extend(done.into_iter().map(|(_, result)| result));
+    }
+}
+
+async fn one_of_several(cx: &Context, transaction: RequestTransaction) -> ResponseResultsByTransaction {
+    // Whoever adds partitions by such a version leaves it to the broker, as a client of the newer protocol does.
+    let codes = join(cx, &transaction, Protocol::V2).await;
+    let RequestTransaction { transactional_id, topics, .. } = transaction;
+    ResponseResultsByTransaction { transactional_id, topic_results: results(topics, codes) }
+}
+
+async fn join(cx: &Context, transaction: &RequestTransaction, protocol: Protocol) -> Vec<ErrorCode> {
+    let named = partitions_of(&cx.node.image(), &transaction.topics);
+    let all = |code: ErrorCode| named.iter().map(|_| code).collect::<Vec<_>>();
+    if transaction.transactional_id.is_empty() {
+        return all(ErrorCode::InvalidRequest);
+    }
+    let known: Vec<TopicPartition> = named.iter().flatten().cloned().collect();
+    if known.len() < named.len() && !transaction.verify_only {
+        // All or nothing: a client that was told that one is missing must not find the others added.
+        let code = |at: &Option<TopicPartition>| match at.is_some() {
+            true => ErrorCode::OperationNotAttempted,
+            false => ErrorCode::UnknownTopicOrPartition,
+        };
+        return named.iter().map(code).collect();
+    }
+    let producer = match producer_of(transaction.producer_id, transaction.producer_epoch) {
+        Ok(producer) => producer,
+        Err(error) => return all(to_wire::transaction(error)),
+    };
+    let id = transaction.transactional_id.as_str().into();
+    if transaction.verify_only {
+        let mut codes = cx.node.txn_service.in_txn_here(InTxn::Verify, &id, producer, &known).await.into_iter();
+        let code = |at: &Option<TopicPartition>| match at.is_some() {
+            true => codes.next().and_then(Result::err).unwrap_or(ErrorCode::None),
+            false => ErrorCode::UnknownTopicOrPartition,
+        };
+        return named.iter().map(code).collect();
+    }
+    let add = Ask::Add { producer, partitions: known.into_iter().collect(), protocol };
+    match cx.node.txn_service.ask_transaction(&id, add).await {
+        Ok(Ok(Replied::Added | Replied::Producer(_) | Replied::Verified(_))) => all(ErrorCode::None),
+        Ok(Err(error)) => all(to_wire::transaction(error)),
+        Err(unavailable) => all(to_wire::unavailable(unavailable)),
+    }
+}
+
+/// One code for each partition, in the order of the request.
+fn results(topics: Vec<RequestTopic>, codes: Vec<ErrorCode>) -> Vec<ResponseTopicResult> {
+    let mut codes = codes.into_iter();
+    let of_topic = |topic: RequestTopic| {
+        let result =
+            |(partition_index, code): (i32, ErrorCode)| ResponseResultsByPartition { partition_index, partition_error_code: code.code() };
+        let results_by_partition = topic.partitions.into_iter().zip(codes.by_ref()).map(result).collect();
+        ResponseTopicResult { name: topic.name, results_by_partition }
+    };
+    topics.into_iter().map(of_topic).collect()
+}

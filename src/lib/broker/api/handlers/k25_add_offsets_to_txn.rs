@@ -1,0 +1,41 @@
+//! Key 25, AddOffsetsToTxn: a transaction will commit offsets of a group, which lie in a partition like any other.
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::drivers::txn::producer_of;
+use crate::broker::storage::OFFSETS_TOPIC;
+use crate::broker::to_wire;
+use crate::txn::{Ask, Protocol};
+use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::wire::api::k25_add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use crate::wire::error::ErrorCode;
+
+use super::fenced_since;
+
+/// From here on clients know PRODUCER_FENCED.
+const FENCED_FROM: i16 = 2;
+
+/// Adds the partition that keeps the group's offsets.
+pub async fn handle(cx: &Context, version: i16, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+    let code = add(cx, &request).await.err().unwrap_or(ErrorCode::None);
+    AddOffsetsToTxnResponse { error_code: fenced_since(FENCED_FROM, version, code).code(), ..AddOffsetsToTxnResponse::default() }
+}
+
+async fn add(cx: &Context, request: &AddOffsetsToTxnRequest) -> Result<(), ErrorCode> {
+    cx.may(AclOperation::Write, On::Transaction(&request.transactional_id))?;
+    cx.may(AclOperation::Read, On::Group(&request.group_id))?;
+    if cx.node.image().topic(OFFSETS_TOPIC).is_none() {
+        let _ = cx.node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
+    }
+    let index = cx.node.metadata.partition_of_key(OFFSETS_TOPIC, &request.group_id).and_then(PartitionIndex::new);
+    let partition = index.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    let topic = TopicName::new(OFFSETS_TOPIC).expect("it is a topic's name");
+    let producer = producer_of(request.producer_id, request.producer_epoch).map_err(to_wire::transaction)?;
+    let add = Ask::Add { producer, partitions: BTreeSet::from([TopicPartition { topic, partition }]), protocol: Protocol::V1 };
+    let id = request.transactional_id.as_str().into();
+    let reply = cx.node.txn_service.ask_transaction(&id, add).await.map_err(to_wire::unavailable)?;
+    reply.map(drop).map_err(to_wire::transaction)
+}

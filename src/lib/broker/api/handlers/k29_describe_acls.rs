@@ -1,0 +1,57 @@
+//! Key 29, DescribeAcls: the access rules that a filter means.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource};
+use crate::wire::api::k31_delete_acls::RequestFilter;
+use crate::wire::error::ErrorCode;
+
+use super::NOT_AUTHORIZED;
+use super::acls::{NO_AUTHORIZER, filter};
+
+/// Shows them by what they are about, as this node knows them.
+pub async fn handle(cx: &Context, _version: i16, request: DescribeAclsRequest) -> DescribeAclsResponse {
+    let failed = |code: ErrorCode, text: String| DescribeAclsResponse {
+        error_code: code.code(),
+        error_message: Some(text),
+        ..DescribeAclsResponse::default()
+    };
+    if let Err(code) = cx.may(AclOperation::Describe, On::Cluster) {
+        return failed(code, NOT_AUTHORIZED.to_owned());
+    }
+    if cx.node.authorizer.is_none() {
+        return failed(ErrorCode::SecurityDisabled, NO_AUTHORIZER.to_owned());
+    }
+    let asked = RequestFilter {
+        resource_type_filter: request.resource_type_filter,
+        resource_name_filter: request.resource_name_filter,
+        pattern_type_filter: request.pattern_type_filter,
+        principal_filter: request.principal_filter,
+        host_filter: request.host_filter,
+        operation: request.operation,
+        permission_type: request.permission_type,
+    };
+    let filter = match filter(asked) {
+        Ok(filter) => filter,
+        Err(text) => return failed(ErrorCode::InvalidRequest, text),
+    };
+    let mut resources: Vec<ResponseResource> = Vec::new();
+    for acl in cx.node.image().access().acls.find(&filter) {
+        let (resource_type, pattern_type) = (acl.kind.number(), acl.pattern.number());
+        let is_same = |last: &&mut ResponseResource| {
+            last.resource_type == resource_type && last.pattern_type == pattern_type && last.resource_name == acl.name
+        };
+        let rule = ResponseAcl {
+            principal: acl.rule.principal,
+            host: acl.rule.host,
+            operation: acl.rule.operation.number(),
+            permission_type: acl.rule.permission.number(),
+        };
+        match resources.last_mut().filter(is_same) {
+            Some(last) => last.acls.push(rule),
+            None => resources.push(ResponseResource { resource_type, resource_name: acl.name, pattern_type, acls: vec![rule] }),
+        }
+    }
+    DescribeAclsResponse { error_message: Some(String::new()), resources, ..DescribeAclsResponse::default() }
+}

@@ -1,0 +1,53 @@
+//! Key 31, DeleteAcls.
+
+use crate::access::{Acl, AclOperation};
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, Reply};
+use crate::wire::api::k31_delete_acls::{DeleteAclsRequest, DeleteAclsResponse, ResponseFilterResult, ResponseMatchingAcl};
+use crate::wire::error::ErrorCode;
+
+use super::NOT_AUTHORIZED;
+use super::acls::{NO_AUTHORIZER, filter};
+
+/// Removes what the filters mean, and tells what that was: an answer for each filter, for librdkafka counts them (protocol §5.4).
+pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> DeleteAclsResponse {
+    let refused = match cx.may(AclOperation::Alter, On::Cluster) {
+        Err(code) => Some((code, NOT_AUTHORIZED.to_owned())),
+        Ok(()) if cx.node.authorizer.is_none() => Some((ErrorCode::SecurityDisabled, NO_AUTHORIZER.to_owned())),
+        Ok(()) => None,
+    };
+    let asked = request.filters.into_iter().map(|asked| match &refused {
+        Some(refused) => Err(refused.clone()),
+        None => filter(asked).map_err(|text| (ErrorCode::InvalidRequest, text)),
+    });
+    let asked: Vec<Result<_, _>> = asked.collect();
+    let filters: Vec<_> = asked.iter().filter_map(|filter| filter.as_ref().ok()).cloned().collect();
+    let deleted = match cx.node.controller_client.control(Command::DeleteAcls(filters)).await {
+        Ok(Reply::AclsDeleted(deleted)) => Ok(deleted),
+        Ok(other) => unreachable!("DeleteAcls is answered by AclsDeleted, not {other:?}"),
+        Err(error) => Err((to_wire::control(&error), error.to_string())),
+    };
+    let (mut deleted, failed) = deleted.map_or_else(|error| (Vec::new(), Some(error)), |deleted| (deleted, None));
+    let mut deleted = deleted.drain(..).map(|gone| gone.map_err(|refusal| (to_wire::refusal(&refusal), refusal.to_string())));
+    let mut next = || failed.clone().map_or_else(|| deleted.next().unwrap_or(Ok(Vec::new())), Err);
+    let result = |filter: Result<_, (ErrorCode, String)>| match filter.and_then(|_| next()) {
+        Ok(gone) => ResponseFilterResult { matching_acls: gone.into_iter().map(matching).collect(), ..ResponseFilterResult::default() },
+        Err((code, text)) => ResponseFilterResult { error_code: code.code(), error_message: Some(text), ..ResponseFilterResult::default() },
+    };
+    DeleteAclsResponse { filter_results: asked.into_iter().map(result).collect(), ..DeleteAclsResponse::default() }
+}
+
+fn matching(acl: Acl) -> ResponseMatchingAcl {
+    ResponseMatchingAcl {
+        resource_type: acl.kind.number(),
+        resource_name: acl.name,
+        pattern_type: acl.pattern.number(),
+        principal: acl.rule.principal,
+        host: acl.rule.host,
+        operation: acl.rule.operation.number(),
+        permission_type: acl.rule.permission.number(),
+        ..ResponseMatchingAcl::default()
+    }
+}

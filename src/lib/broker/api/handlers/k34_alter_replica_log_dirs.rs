@@ -1,0 +1,42 @@
+//! Key 34, AlterReplicaLogDirs: replicas that move between the data folders of a node. Here there is one.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::storage::partitions::Table;
+use crate::wire::api::k34_alter_replica_log_dirs::{
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ResponsePartition, ResponseResult,
+};
+use crate::wire::error::ErrorCode;
+
+use super::{log_dir, once};
+
+/// What is to move to the one folder is there already; there is no other to move it to.
+pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+    let may = cx.may(AclOperation::Alter, On::Cluster);
+    let table = cx.node.partitions.table();
+    let here = log_dir(cx);
+    let mut response = AlterReplicaLogDirsResponse::default();
+    for dir in request.dirs {
+        let found = may.and(if dir.path == here { Ok(()) } else { Err(ErrorCode::LogDirNotFound) });
+        for topic in once(dir.topics, |topic| topic.name.clone()) {
+            let partitions = once(topic.partitions, |index| *index).map(|index| {
+                let outcome = found.and_then(|()| is_here(cx, &table, &topic.name, index));
+                ResponsePartition { partition_index: index, error_code: outcome.err().unwrap_or(ErrorCode::None).code() }
+            });
+            let partitions = partitions.collect();
+            response.results.push(ResponseResult { topic_name: topic.name, partitions });
+        }
+    }
+    response
+}
+
+/// A replica on other nodes alone is told apart from a partition that there is not.
+fn is_here(cx: &Context, table: &Table, topic: &str, index: i32) -> Result<(), ErrorCode> {
+    let topic = table.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    match topic.partition(index) {
+        Some(_) => Ok(()),
+        None if cx.node.metadata.elsewhere(topic, index).is_some() => Err(ErrorCode::ReplicaNotAvailable),
+        None => Err(ErrorCode::UnknownTopicOrPartition),
+    }
+}

@@ -1,0 +1,57 @@
+//! Key 35, DescribeLogDirs: what the data folder holds, and how much more it can.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::os;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
+use crate::wire::api::k35_describe_log_dirs::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult, ResponseTopic,
+};
+use crate::wire::error::ErrorCode;
+
+use super::log_dir;
+
+/// Answers with the one data folder of this node: all its partitions, or those that are asked for and are there.
+pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+    if let Err(code) = cx.may(AclOperation::Describe, On::Cluster) {
+        return DescribeLogDirsResponse { error_code: code.code(), ..DescribeLogDirsResponse::default() };
+    }
+    let table = cx.node.partitions.table();
+    let asked = request.topics.as_ref().map(|topics| {
+        let possible = topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX);
+        let each = possible.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
+        each.collect::<BTreeSet<_>>()
+    });
+    let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
+    for partition in table.partitions() {
+        let (name, index) = (partition.tp().topic.as_str(), partition.tp().partition.get());
+        if asked.as_ref().is_some_and(|asked| !asked.contains(&(name, index))) {
+            continue;
+        }
+        let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) else { continue };
+        let partition_size = i64::try_from(bytes_len).unwrap_or(i64::MAX);
+        let row = ResponsePartition { partition_index: index, partition_size, ..ResponsePartition::default() };
+        topics.entry(name.to_owned()).or_default().push(row);
+    }
+    let topics = topics.into_iter().map(|(name, mut partitions)| {
+        partitions.sort_by_key(|partition| partition.partition_index);
+        ResponseTopic { name, partitions }
+    });
+    let (error, total_bytes, usable_bytes) = match os::disk_space(cx.node.folder.path()) {
+        Ok(space) => (ErrorCode::None, space.bytes_total, space.bytes_usable),
+        Err(_) => (ErrorCode::KafkaStorageError, 0, 0),
+    };
+    let in_i64 = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
+    let result = ResponseResult {
+        error_code: error.code(),
+        log_dir: log_dir(cx),
+        topics: topics.collect(),
+        total_bytes: in_i64(total_bytes),
+        usable_bytes: in_i64(usable_bytes),
+        ..ResponseResult::default()
+    };
+    DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
+}

@@ -1,0 +1,77 @@
+//! Key 43, ElectLeaders.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, Election, Refusal, Reply, TooLarge};
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
+use crate::wire::api::k43_elect_leaders::{
+    ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult, ResponseReplicaElectionResult,
+};
+use crate::wire::error::ErrorCode;
+
+const PREFERRED: i8 = 0;
+const UNCLEAN: i8 = 1;
+
+/// Has other replicas lead; version 0 knows the preferred ones only.
+pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -> ElectLeadersResponse {
+    // Version 0 has no place for an error of the whole.
+    let failed = |topics, code: ErrorCode| ElectLeadersResponse {
+        error_code: code.code(),
+        replica_election_results: refused(topics, code),
+        ..ElectLeadersResponse::default()
+    };
+    let named_count: usize = request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
+    let within_limit = if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
+    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster).and(within_limit) {
+        let mut response = failed(request.topic_partitions.unwrap_or_default(), code);
+        // No version has a place for words about the whole: the first partition gets them.
+        let first = response.replica_election_results.iter_mut().flat_map(|row| &mut row.partition_result).next();
+        if let Some(first) = first.filter(|_| within_limit == Err(code)) {
+            first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
+        }
+        return response;
+    }
+    let asked = request.topic_partitions.clone().unwrap_or_default();
+    let election = match request.election_type {
+        PREFERRED => Election::Preferred,
+        UNCLEAN => Election::Unclean,
+        _ => return failed(asked, ErrorCode::InvalidRequest),
+    };
+    let mut results = Vec::new();
+    let named = request.topic_partitions.map(|topics| {
+        // The controller gets the name once for each partition, so none that is longer than a topic's.
+        let (topics, unknown): (Vec<_>, Vec<_>) = topics.into_iter().partition(|row| row.topic.len() <= TOPIC_NAME_LEN_MAX);
+        results = refused(unknown, ErrorCode::UnknownTopicOrPartition);
+        let pairs = topics.into_iter().flat_map(|row| row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition)));
+        pairs.collect()
+    });
+    let elected = match cx.node.controller_client.control(Command::ElectLeaders { election, partitions: named }).await {
+        Ok(Reply::Elected(elected)) => elected,
+        Ok(other) => unreachable!("ElectLeaders is answered by Elected, not {other:?}"),
+        Err(error) => return failed(asked, to_wire::control(&error)),
+    };
+    for ((topic, partition_id), elected) in elected {
+        let (error_code, error_message) = match elected {
+            Ok(_) => (0, None),
+            Err(Refusal::ElectionNotNeeded) if cx.is_sent_again() => (0, None),
+            Err(refusal) => (to_wire::refusal(&refusal).code(), Some(refusal.to_string())),
+        };
+        let result = ResponsePartitionResult { partition_id, error_code, error_message };
+        match results.last_mut().filter(|row| row.topic == topic) {
+            Some(row) => row.partition_result.push(result),
+            None => results.push(ResponseReplicaElectionResult { topic, partition_result: vec![result] }),
+        }
+    }
+    ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() }
+}
+
+fn refused(topics: Vec<RequestTopicPartition>, code: ErrorCode) -> Vec<ResponseReplicaElectionResult> {
+    let partition = |partition_id| ResponsePartitionResult { partition_id, error_code: code.code(), error_message: None };
+    let topic = |row: RequestTopicPartition| ResponseReplicaElectionResult {
+        topic: row.topic,
+        partition_result: row.partitions.into_iter().map(partition).collect(),
+    };
+    topics.into_iter().map(topic).collect()
+}

@@ -1,0 +1,65 @@
+//! Key 45, AlterPartitionReassignments (KIP-455).
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, Reassigned, Reassignment, Refusal, Reply, TooLarge};
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
+use crate::wire::api::k45_alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic, ResponsePartition, ResponseTopic,
+};
+
+/// Starts moves of replicas, or takes them back; each partition stands or falls alone.
+pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassignmentsRequest) -> AlterPartitionReassignmentsResponse {
+    let replication_may_change = request.allow_replication_factor_change;
+    let answer = AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: replication_may_change,
+        ..AlterPartitionReassignmentsResponse::default()
+    };
+    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster) {
+        return AlterPartitionReassignmentsResponse { error_code: code.code(), ..answer };
+    }
+    let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= NAMED_PARTITIONS_MAX {
+        true => cx.node.controller_client.control(Command::Reassign { partitions: asked(&request.topics), replication_may_change }).await,
+        false => Err(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.into()),
+    };
+    match decided {
+        Ok(Reply::Reassigned(rows)) => AlterPartitionReassignmentsResponse { responses: answered(cx, request.topics, rows), ..answer },
+        Ok(other) => unreachable!("AlterPartitionReassignments is answered by Reassigned, not {other:?}"),
+        Err(error) => AlterPartitionReassignmentsResponse {
+            error_code: to_wire::control(&error).code(),
+            error_message: Some(error.to_string()),
+            ..answer
+        },
+    }
+}
+
+fn asked(topics: &[RequestTopic]) -> Vec<Reassignment> {
+    let rows = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (&topic.name, partition)));
+    rows.map(|(topic, partition)| Reassignment {
+        // Each partition has a copy of it, and so much tells that it is no topic's.
+        topic: topic.chars().take(TOPIC_NAME_LEN_MAX + 1).collect(),
+        partition: partition.partition_index,
+        replicas: partition.replicas.clone(),
+    })
+    .collect()
+}
+
+/// One answer for each partition asked for, also where a topic is named without any.
+fn answered(cx: &Context, topics: Vec<RequestTopic>, rows: Vec<((String, i32), Result<Reassigned, Refusal>)>) -> Vec<ResponseTopic> {
+    let mut rows = rows.into_iter();
+    let topics = topics.into_iter().map(|topic| {
+        let partitions = rows.by_ref().take(topic.partitions.len()).map(|((_, partition_index), outcome)| match outcome {
+            Ok(Reassigned) => ResponsePartition { partition_index, ..ResponsePartition::default() },
+            Err(Refusal::NoReassignment) if cx.is_sent_again() => ResponsePartition { partition_index, ..ResponsePartition::default() },
+            Err(refusal) => ResponsePartition {
+                partition_index,
+                error_code: to_wire::refusal(&refusal).code(),
+                error_message: Some(refusal.to_string()),
+            },
+        });
+        ResponseTopic { partitions: partitions.collect(), name: topic.name }
+    });
+    topics.collect()
+}

@@ -1,0 +1,44 @@
+//! Key 46, ListPartitionReassignments (KIP-455).
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::types::BrokerId;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
+use crate::wire::api::k46_list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ResponsePartition, ResponseTopic,
+};
+
+/// Names the partitions whose replicas move, of those asked for; what does not move, or is not there, is left out.
+pub async fn handle(cx: &Context, _version: i16, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
+    if let Err(code) = cx.may(AclOperation::Describe, On::Cluster) {
+        return ListPartitionReassignmentsResponse { error_code: code.code(), ..ListPartitionReassignmentsResponse::default() };
+    }
+    let image = cx.node.image();
+    let asked = request.topics.as_ref().map(|topics| {
+        let possible = topics.iter().filter(|topic| topic.name.len() <= TOPIC_NAME_LEN_MAX);
+        let each = possible.flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)));
+        each.collect::<BTreeSet<_>>()
+    });
+    let mut topics: Vec<ResponseTopic> = Vec::new();
+    for (topic, index, partition) in image.reassignments() {
+        let name = topic.name.as_str();
+        if asked.as_ref().is_some_and(|asked| !asked.contains(&(name, index.get()))) {
+            continue;
+        }
+        let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.get()).collect();
+        let row = ResponsePartition {
+            partition_index: index.get(),
+            replicas: numbers(&partition.replicas),
+            adding_replicas: numbers(&partition.adding),
+            removing_replicas: numbers(&partition.removing),
+        };
+        match topics.last_mut().filter(|last| last.name == name) {
+            Some(last) => last.partitions.push(row),
+            None => topics.push(ResponseTopic { name: name.to_owned(), partitions: vec![row] }),
+        }
+    }
+    ListPartitionReassignmentsResponse { topics, ..ListPartitionReassignmentsResponse::default() }
+}

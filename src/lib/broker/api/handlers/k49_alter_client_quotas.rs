@@ -1,0 +1,56 @@
+//! Key 49, AlterClientQuotas (KIP-546).
+
+use crate::access::{AclOperation, Quota, QuotaEntity, QuotaError, QuotaKey};
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, QuotaChange};
+use crate::wire::api::k49_alter_client_quotas::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntry, ResponseEntity, ResponseEntry,
+};
+use crate::wire::error::ErrorCode;
+
+use super::NOT_AUTHORIZED;
+
+/// Changes the quotas of each entity, all that were asked for it or none.
+pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+    let denied = cx.may(AclOperation::AlterConfigs, On::Cluster).err();
+    let read: Vec<Result<QuotaChange, QuotaError>> = request.entries.iter().map(change).collect();
+    let changes = read.iter().filter_map(|change| change.as_ref().ok()).cloned().collect();
+    let failed = match denied {
+        Some(code) => Some((code, NOT_AUTHORIZED.to_owned())),
+        None => {
+            let altered = cx.node.controller_client.control(Command::AlterQuotas { changes, validate_only: request.validate_only }).await;
+            altered.err().map(|error| (to_wire::control(&error), error.to_string()))
+        }
+    };
+    let entries = request.entries.into_iter().zip(read).map(|(entry, change)| {
+        let failure = match change {
+            Err(error) if denied.is_none() => Some((ErrorCode::InvalidRequest, error.to_string())),
+            Ok(_) | Err(_) => failed.clone(),
+        };
+        let entity = entry.entity.into_iter();
+        ResponseEntry {
+            error_code: failure.as_ref().map_or(0, |(code, _)| code.code()),
+            error_message: failure.map(|(_, text)| text),
+            entity: entity.map(|part| ResponseEntity { entity_type: part.entity_type, entity_name: part.entity_name }).collect(),
+        }
+    });
+    AlterClientQuotasResponse { entries: entries.collect(), ..AlterClientQuotasResponse::default() }
+}
+
+fn change(entry: &RequestEntry) -> Result<QuotaChange, QuotaError> {
+    let entity = QuotaEntity::read(entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())))?;
+    let mut limits = Vec::new();
+    for op in &entry.ops {
+        match op.remove {
+            // What nobody can have is not there.
+            true => limits.extend(QuotaKey::of_name(&op.key).map(|key| (key, None))),
+            false => {
+                let (key, quota) = Quota::read(&entity, &op.key, op.value)?;
+                limits.push((key, Some(quota)));
+            }
+        }
+    }
+    Ok(QuotaChange { entity, limits })
+}

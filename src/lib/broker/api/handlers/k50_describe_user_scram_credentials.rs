@@ -1,0 +1,63 @@
+//! Key 50, DescribeUserScramCredentials (KIP-554).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::access::{AclOperation, Credential, Mechanism};
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::wire::api::k50_describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, ResponseCredentialInfo, ResponseResult,
+};
+use crate::wire::error::ErrorCode;
+
+/// Tells which users there are and how their passwords are kept, never more. Each user who was named gets an answer.
+pub async fn handle(cx: &Context, _version: i16, request: DescribeUserScramCredentialsRequest) -> DescribeUserScramCredentialsResponse {
+    if let Err(code) = cx.may(AclOperation::Describe, On::Cluster) {
+        return DescribeUserScramCredentialsResponse { error_code: code.code(), ..DescribeUserScramCredentialsResponse::default() };
+    }
+    let image = cx.node.image();
+    let known = &image.access().credentials;
+    let named: Vec<String> = request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
+    let results = match named.is_empty() {
+        true => known.iter().map(|(user, credentials)| found(user, credentials)).collect(),
+        false => {
+            let mut counts = BTreeMap::<&String, usize>::new();
+            named.iter().for_each(|user| *counts.entry(user).or_default() += 1);
+            let mut answered = BTreeSet::new();
+            let once = named.iter().filter(|user| answered.insert(*user));
+            let answer = |user: &String| match (counts.get(user), known.get(user)) {
+                (Some(1), Some(credentials)) => found(user, credentials),
+                (Some(1), None) => {
+                    let text = format!("Attempt to describe a user credential that does not exist: {user}");
+                    failed(user, ErrorCode::ResourceNotFound, text)
+                }
+                (_, _) => {
+                    let text = format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}");
+                    failed(user, ErrorCode::DuplicateResource, text)
+                }
+            };
+            once.map(answer).collect()
+        }
+    };
+    DescribeUserScramCredentialsResponse { results, ..DescribeUserScramCredentialsResponse::default() }
+}
+
+fn found(user: &str, credentials: &[(Mechanism, Credential)]) -> ResponseResult {
+    let info = |(mechanism, credential): &(Mechanism, Credential)| ResponseCredentialInfo {
+        mechanism: mechanism.number(),
+        iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
+    };
+    let mut credential_infos: Vec<ResponseCredentialInfo> = credentials.iter().map(info).collect();
+    credential_infos.sort_by_key(|info| info.mechanism);
+    ResponseResult {
+        user: user.to_owned(),
+        error_code: 0,
+        // Kafka leaves this at its default, which is no null.
+        error_message: Some(String::new()),
+        credential_infos,
+    }
+}
+
+fn failed(user: &str, code: ErrorCode, text: String) -> ResponseResult {
+    ResponseResult { user: user.to_owned(), error_code: code.code(), error_message: Some(text), credential_infos: Vec::new() }
+}

@@ -1,0 +1,49 @@
+//! Key 51, AlterUserScramCredentials (KIP-554).
+
+use crate::access::{AclOperation, Mechanism};
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, CredentialChange, CredentialRefusal, Reply, SaltedPassword};
+use crate::wire::api::k51_alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ResponseResult,
+};
+use crate::wire::error::ErrorCode;
+
+use super::NOT_AUTHORIZED;
+
+/// Gives users credentials and takes them away; one answer for each user.
+pub async fn handle(cx: &Context, _version: i16, request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
+    let deletions = request.deletions.into_iter();
+    let deletions =
+        deletions.map(|gone| CredentialChange { user: gone.name, mechanism: Mechanism::of_number(gone.mechanism), password: None });
+    let upsertions = request.upsertions.into_iter().map(|new| CredentialChange {
+        user: new.name,
+        mechanism: Mechanism::of_number(new.mechanism),
+        password: Some(SaltedPassword { salt: new.salt.into(), salted: new.salted_password.into(), iterations: new.iterations }),
+    });
+    let changes: Vec<CredentialChange> = deletions.chain(upsertions).collect();
+    let mut users: Vec<String> = changes.iter().map(|change| change.user.clone()).collect();
+    let command = Command::AlterCredentials { changes, is_sent_again: cx.is_sent_again() };
+    let altered = match cx.may(AclOperation::Alter, On::Cluster) {
+        Ok(()) => cx.node.controller_client.control(command).await.map_err(|error| (to_wire::control(&error), error.to_string())),
+        Err(code) => Err((code, NOT_AUTHORIZED.to_owned())),
+    };
+    let answers: Vec<(String, Option<(ErrorCode, String)>)> = match altered {
+        Ok(Reply::CredentialsAltered(answers)) => {
+            let failure = |refusal: CredentialRefusal| (to_wire::credential(&refusal), refusal.to_string());
+            answers.into_iter().map(|(user, outcome)| (user, outcome.err().map(failure))).collect()
+        }
+        Ok(other) => unreachable!("AlterCredentials is answered by CredentialsAltered, not {other:?}"),
+        Err(failure) => {
+            users.sort();
+            users.dedup();
+            users.into_iter().map(|user| (user, Some(failure.clone()))).collect()
+        }
+    };
+    let result = |(user, failure): (String, Option<(ErrorCode, String)>)| {
+        let (error_code, error_message) = failure.map_or((0, None), |(code, text)| (code.code(), Some(text)));
+        ResponseResult { user, error_code, error_message }
+    };
+    AlterUserScramCredentialsResponse { results: answers.into_iter().map(result).collect(), ..AlterUserScramCredentialsResponse::default() }
+}

@@ -1,0 +1,42 @@
+//! Key 57, UpdateFeatures: the levels of features, which klog never changes (KIP-584).
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::state::features::FEATURES;
+use crate::wire::api::k57_update_features::{RequestFeatureUpdate, ResponseResult, UpdateFeaturesRequest, UpdateFeaturesResponse};
+use crate::wire::error::ErrorCode;
+
+/// Up to here each feature has a result of its own.
+const RESULTS_UNTIL: i16 = 1;
+/// Kinds of change, from version 1 on: up, down without loss, down at any price.
+const KINDS: std::ops::RangeInclusive<i8> = 1..=3;
+
+/// Takes an update to the level that holds, and refuses every other; one that is refused refuses all.
+pub async fn handle(cx: &Context, version: i16, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster) {
+        return UpdateFeaturesResponse { error_code: code.code(), ..UpdateFeaturesResponse::default() };
+    }
+    if let Some(why) = request.feature_updates.iter().find_map(|update| refuse(update).err()) {
+        let error_code = ErrorCode::InvalidUpdateVersion.code();
+        return UpdateFeaturesResponse { error_code, error_message: Some(why), ..UpdateFeaturesResponse::default() };
+    }
+    let result = |update: RequestFeatureUpdate| ResponseResult { feature: update.feature, ..ResponseResult::default() };
+    let results = if version <= RESULTS_UNTIL { request.feature_updates.into_iter().map(result).collect() } else { Vec::new() };
+    UpdateFeaturesResponse { results, ..UpdateFeaturesResponse::default() }
+}
+
+fn refuse(update: &RequestFeatureUpdate) -> Result<(), String> {
+    let RequestFeatureUpdate { feature: name, max_version_level: level, upgrade_type, .. } = update;
+    let Some(feature) = FEATURES.iter().find(|feature| feature.name == name) else {
+        let known: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
+        return Err(format!("Could not finalize '{name}': unknown feature. The supported features are {}.", known.join(", ")));
+    };
+    if !KINDS.contains(upgrade_type) {
+        return Err(format!("Could not finalize '{name}': invalid upgrade type {upgrade_type}."));
+    }
+    if *level != feature.level {
+        return Err(format!("Could not finalize '{name}' at level {level}: klog supports only level {}.", feature.level));
+    }
+    Ok(())
+}

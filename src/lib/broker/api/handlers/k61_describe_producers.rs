@@ -1,0 +1,53 @@
+//! Key 61, DescribeProducers: who writes to a partition, as its log remembers it (KIP-664).
+
+use std::sync::Arc;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::storage::partitions::Topic;
+use crate::log::ProducerView;
+use crate::types::Offset;
+use crate::wire::api::k61_describe_producers::{
+    DescribeProducersRequest, DescribeProducersResponse, ResponseActiveProducer, ResponsePartition, ResponseTopic,
+};
+use crate::wire::error::ErrorCode;
+
+use super::once;
+
+/// Answers each partition with the producers that it remembers.
+pub async fn handle(cx: &Context, _version: i16, request: DescribeProducersRequest) -> DescribeProducersResponse {
+    let table = cx.node.partitions.table();
+    let mut response = DescribeProducersResponse::default();
+    for topic in once(request.topics, |topic| topic.name.clone()) {
+        let may = cx.may(AclOperation::Read, On::Topic(&topic.name));
+        let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
+        let partitions = once(topic.partition_indexes, |index| *index).map(|index| {
+            let none = ResponsePartition { partition_index: index, ..ResponsePartition::default() };
+            match known.and_then(|topic| producers(cx, topic, index)) {
+                Ok(active_producers) => ResponsePartition { active_producers, ..none },
+                Err(code) => ResponsePartition { error_code: code.code(), error_message: Some(code.to_string()), ..none },
+            }
+        });
+        let partitions = partitions.collect();
+        response.topics.push(ResponseTopic { name: topic.name, partitions });
+    }
+    response
+}
+
+fn producers(cx: &Context, topic: &Arc<Topic>, index: i32) -> Result<Vec<ResponseActiveProducer>, ErrorCode> {
+    // Any replica knows, not the leader alone.
+    let views = topic.partition(index).and_then(|partition| partition.with_log(|log| log.producers().map(active).collect()));
+    views.ok_or_else(|| cx.node.metadata.not_here(Some(topic), index))
+}
+
+fn active(view: ProducerView) -> ResponseActiveProducer {
+    ResponseActiveProducer {
+        producer_id: view.id,
+        producer_epoch: i32::from(view.epoch),
+        last_sequence: view.last_sequence,
+        last_timestamp: view.last_timestamp,
+        coordinator_epoch: view.coordinator_epoch,
+        current_txn_start_offset: view.txn_first.map_or(-1, Offset::get),
+    }
+}

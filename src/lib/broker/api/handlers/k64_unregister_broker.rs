@@ -1,0 +1,34 @@
+//! Key 64, UnregisterBroker.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::controller::{Command, Refusal, Reply};
+use crate::types::BrokerId;
+use crate::wire::api::k64_unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use crate::wire::error::ErrorCode;
+
+use super::NOT_AUTHORIZED;
+
+/// Strikes a node off the cluster.
+pub async fn handle(cx: &Context, _version: i16, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+    let failed = |code: ErrorCode, message: String| UnregisterBrokerResponse {
+        error_code: code.code(),
+        error_message: Some(message),
+        ..UnregisterBrokerResponse::default()
+    };
+    if let Err(code) = cx.may(AclOperation::Alter, On::Cluster) {
+        return failed(code, NOT_AUTHORIZED.to_owned());
+    }
+    let Some(broker) = BrokerId::new(request.broker_id) else {
+        return failed(ErrorCode::BrokerIdNotRegistered, format!("Broker ID {} is not currently registered.", request.broker_id));
+    };
+    match cx.node.controller_client.control(Command::UnregisterBroker { broker }).await {
+        Ok(Reply::Broker(Ok(()))) => UnregisterBrokerResponse::default(),
+        Ok(Reply::Broker(Err(Refusal::NotRegistered { .. }))) if cx.is_sent_again() => UnregisterBrokerResponse::default(),
+        Ok(Reply::Broker(Err(refusal))) => failed(to_wire::refusal(&refusal), refusal.to_string()),
+        Ok(other) => unreachable!("UnregisterBroker is answered by Broker, not {other:?}"),
+        Err(error) => failed(to_wire::control(&error), error.to_string()),
+    }
+}

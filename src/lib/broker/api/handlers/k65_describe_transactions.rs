@@ -1,0 +1,69 @@
+//! Key 65, DescribeTransactions: how far transactions are (KIP-664).
+
+use std::time::{Duration, Instant};
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::txn::{Transactions, Txn};
+use crate::types::TopicPartition;
+use crate::wire::api::k65_describe_transactions::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTopic, ResponseTransactionState,
+};
+use crate::wire::error::ErrorCode;
+
+use super::once;
+
+/// How long a request waits for commits that are being written, and how often it looks.
+const UNDECIDED_MAX: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+
+/// Describes each transactional id that this node coordinates.
+pub async fn handle(cx: &Context, _version: i16, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
+    let (mut response, until) = (DescribeTransactionsResponse::default(), Instant::now() + UNDECIDED_MAX);
+    for id in once(request.transactional_ids, String::clone) {
+        let found = match cx.may(AclOperation::Describe, On::Transaction(&id)) {
+            Err(code) => Err(code),
+            Ok(()) if id.is_empty() => Err(ErrorCode::InvalidRequest),
+            Ok(()) => describe(cx, &id, until).await,
+        };
+        let state =
+            found.unwrap_or_else(|code| ResponseTransactionState { error_code: code.code(), ..ResponseTransactionState::default() });
+        response.transaction_states.push(ResponseTransactionState { transactional_id: id, ..state });
+    }
+    response
+}
+
+/// Unlike Kafka it does not call a transaction open whose commit waits for replicas: who then fences its producer comes behind that commit, and
+/// believes to have aborted it. Clients ask again where they are told that the coordinator is loading.
+async fn describe(cx: &Context, id: &str, until: Instant) -> Result<ResponseTransactionState, ErrorCode> {
+    let may_see = |topic: &str| cx.has_right(AclOperation::Describe, On::Topic(topic));
+    loop {
+        let read = |all: &Transactions| (!all.is_undecided(id)).then(|| all.describe(id).map(|txn| described(txn, may_see)));
+        match cx.node.txn_service.read_transaction(id, read).await.map_err(to_wire::unavailable)? {
+            Some(found) => return found.ok_or(ErrorCode::TransactionalIdNotFound),
+            None if Instant::now() < until => tokio::time::sleep(LOOK_EVERY).await,
+            None => return Err(ErrorCode::CoordinatorLoadInProgress),
+        }
+    }
+}
+
+fn described(txn: &Txn, may_see: impl Fn(&str) -> bool) -> ResponseTransactionState {
+    let mut topics: Vec<ResponseTopic> = Vec::new();
+    for TopicPartition { topic, partition } in txn.partitions.iter().filter(|at| may_see(at.topic.as_str())) {
+        match topics.last_mut().filter(|last| last.topic == topic.as_str()) {
+            Some(last) => last.partitions.push(partition.get()),
+            None => topics.push(ResponseTopic { topic: topic.to_string(), partitions: vec![partition.get()] }),
+        }
+    }
+    ResponseTransactionState {
+        transaction_state: txn.state.name().to_owned(),
+        transaction_timeout_ms: txn.timeout_ms,
+        transaction_start_time_ms: txn.started_at.map_or(-1, |at| at.0),
+        producer_id: txn.producer.id.get(),
+        producer_epoch: txn.producer.epoch.get(),
+        topics,
+        ..ResponseTransactionState::default()
+    }
+}

@@ -1,0 +1,57 @@
+//! Key 66, ListTransactions: the transactional ids that this node coordinates, as far as they fit the filters (KIP-664, 994, 1152).
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::txn::{Txn, TxnState};
+use crate::types::{Clock as _, TransactionalId, WallMs, limits, pattern};
+use crate::wire::api::k66_list_transactions::{ListTransactionsRequest, ListTransactionsResponse, ResponseTransactionState};
+use crate::wire::error::ErrorCode;
+
+/// Lists what every filter lets through; a filter that is not given lets all through.
+pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsRequest) -> ListTransactionsResponse {
+    let failed = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..ListTransactionsResponse::default() };
+    let is_state = |name: &String| TxnState::ALL.iter().any(|state| state.name() == name);
+    let unknown_state_filters = request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
+    let states: BTreeSet<&str> = request.state_filters.iter().map(String::as_str).collect();
+    let producers: BTreeSet<i64> = request.producer_id_filters.iter().copied().collect();
+    let now = cx.node.clock.wall();
+    let fits = |id: &TransactionalId, txn: &Txn| {
+        (states.is_empty() || states.contains(txn.state.name()))
+            && (producers.is_empty() || producers.contains(&txn.producer.id.get()))
+            && (request.duration_filter < 0 || request.duration_filter <= age(txn, now))
+            && cx.has_right(AclOperation::Describe, On::Transaction(id))
+    };
+    let mut transaction_states = Vec::new();
+    let looked = cx.node.txn_service.read_transactions(|transactions| {
+        let fitting = transactions.list().filter(|(id, txn)| fits(id, txn));
+        transaction_states.extend(fitting.map(|(id, txn)| ResponseTransactionState {
+            transactional_id: id.to_string(),
+            producer_id: txn.producer.id.get(),
+            transaction_state: txn.state.name().to_owned(),
+        }));
+    });
+    let looked = looked.await;
+    if let Some(text) = request.transactional_id_pattern.filter(|text| !text.is_empty()) {
+        // Anybody may ask this, and nobody else is to wait while a pattern is read and tried.
+        let fitting = move || {
+            let pattern = pattern::compile(&text, limits::PATTERN_BYTES_MAX)?;
+            transaction_states.retain(|state| pattern.is_match(&state.transactional_id));
+            Some(transaction_states)
+        };
+        let Some(Some(fitting)) = cx.node.pools.cpu.run(fitting).await else { return failed(ErrorCode::InvalidRegularExpression) };
+        transaction_states = fitting;
+    }
+    match looked {
+        Ok(()) => ListTransactionsResponse { unknown_state_filters, transaction_states, ..ListTransactionsResponse::default() },
+        Err(unavailable) => failed(to_wire::unavailable(unavailable)),
+    }
+}
+
+/// How long ago the id's transaction began, in milliseconds. As in Kafka, an id that never had one is older than any.
+fn age(txn: &Txn, now: WallMs) -> i64 {
+    txn.started_at.map_or(i64::MAX, |at| now.0 - at.0)
+}

@@ -1,0 +1,87 @@
+//! Key 68, ConsumerGroupHeartbeat: a member of a group to which the coordinator assigns joins, reports or goes (KIP-848).
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::group::{Beat, Beaten, Event, InstanceId, MemberId, Purpose, Reply, Slot};
+use crate::types::PartitionIndex;
+use crate::wire::api::k68_consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseAssignment, ResponseTopicPartition,
+};
+use crate::wire::error::ErrorCode;
+
+use super::groups::{NOT_SERVED, ask, fresh_id, member};
+
+/// From here on members make their own ids.
+const OWN_IDS_FROM: i16 = 1;
+
+/// Takes note of a member, and tells it what it may read.
+pub async fn handle(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
+    if !cx.node.settings().group_consumer.served {
+        let error_message = Some(NOT_SERVED.to_owned());
+        return ConsumerGroupHeartbeatResponse { error_code: ErrorCode::UnsupportedVersion.code(), error_message, ..Default::default() };
+    }
+    let may_see = |topic: &String| cx.may(AclOperation::Describe, On::Topic(topic));
+    let subscribed = request.subscribed_topic_names.as_deref().unwrap_or_default();
+    if let Err(code) = cx.may(AclOperation::Read, On::Group(&request.group_id)).and_then(|()| subscribed.iter().try_for_each(may_see)) {
+        return ConsumerGroupHeartbeatResponse { error_code: code.code(), ..ConsumerGroupHeartbeatResponse::default() };
+    }
+    let (group, epoch) = (request.group_id.clone(), request.member_epoch);
+    let beat = Box::new(beat(cx, version, request));
+    let (error, message) = match ask!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
+        Ok(Ok(beaten)) => return response(beaten, epoch),
+        Ok(Err(error)) => (to_wire::group(error), error.to_string()),
+        Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
+    };
+    ConsumerGroupHeartbeatResponse { error_code: error.code(), error_message: Some(message), ..ConsumerGroupHeartbeatResponse::default() }
+}
+
+fn beat(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest) -> Beat {
+    let purpose = Purpose::of(request.member_epoch);
+    let needs_id = version < OWN_IDS_FROM && purpose == Some(Purpose::Join);
+    let topics = request.subscribed_topic_names.map(|mut topics| {
+        topics.sort();
+        topics.dedup();
+        topics
+    });
+    Beat {
+        group: request.group_id.into(),
+        member: member(&request.member_id).or_else(|| needs_id.then(|| MemberId::new(&fresh_id()))),
+        purpose,
+        instance: request.instance_id.as_deref().map(InstanceId::new),
+        rack: request.rack_id.map(Into::into),
+        client_id: cx.client_id.clone(),
+        client_host: cx.client_host.clone(),
+        user: cx.user.clone(),
+        rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| 0 <= *ms),
+        topics,
+        pattern: request.subscribed_topic_regex,
+        assignor: request.server_assignor,
+        holds: request.topic_partitions.map(slots),
+    }
+}
+
+fn slots(topics: Vec<RequestTopicPartition>) -> BTreeSet<Slot> {
+    let of_topic = |topic: RequestTopicPartition| {
+        topic.partitions.into_iter().filter_map(PartitionIndex::new).map(move |partition| (topic.topic_id, partition))
+    };
+    topics.into_iter().flat_map(of_topic).collect()
+}
+
+fn response(beaten: Beaten, asked_epoch: i32) -> ConsumerGroupHeartbeatResponse {
+    let assignment = beaten.assignment.map(|topics| {
+        let topics = topics.into_iter().map(|(topic_id, partitions)| ResponseTopicPartition { topic_id, partitions });
+        ResponseAssignment { topic_partitions: topics.collect() }
+    });
+    ConsumerGroupHeartbeatResponse {
+        member_id: Some(beaten.member.to_string()),
+        // Who goes is told its own word for that.
+        member_epoch: beaten.epoch.map_or(asked_epoch, |epoch| epoch.get()),
+        heartbeat_interval_ms: i32::try_from(beaten.interval_ms).unwrap_or(i32::MAX),
+        assignment,
+        ..ConsumerGroupHeartbeatResponse::default()
+    }
+}

@@ -1,0 +1,117 @@
+//! Key 69, ConsumerGroupDescribe: groups to which the coordinator assigns, their members, and what these have and are to have.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::broker::to_wire;
+use crate::group::{DescribedConsumer, DescribedConsumers, GroupError, Groups, InstanceId};
+use crate::types::{TopicId, TopicName};
+use crate::wire::api::k69_consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseAssignment, ResponseGroup, ResponseMember,
+    ResponseTargetAssignment, ResponseTopicPartition,
+};
+use crate::wire::error::ErrorCode;
+
+use super::groups::NOT_SERVED;
+use super::{NOT_ASKED, once};
+
+/// Kafka's numbers of the protocols that a member may speak.
+const CLASSIC: i8 = 0;
+const CONSUMER: i8 = 1;
+/// The epoch of a static member that said that it will be back (KIP-848).
+const AWAY: i32 = -2;
+
+/// Describes each group. Those without a name come first, as Kafka has them.
+pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
+    if !cx.node.settings().group_consumer.served {
+        let refused = |group_id| ResponseGroup {
+            error_code: ErrorCode::UnsupportedVersion.code(),
+            error_message: Some(NOT_SERVED.to_owned()),
+            group_id,
+            ..ResponseGroup::default()
+        };
+        let groups = request.group_ids.into_iter().map(refused).collect();
+        return ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() };
+    }
+    let (nameless, named): (Vec<String>, Vec<String>) = request.group_ids.into_iter().partition(String::is_empty);
+    let refused = |group_id| ResponseGroup { error_code: ErrorCode::InvalidGroupId.code(), group_id, ..ResponseGroup::default() };
+    let mut groups: Vec<ResponseGroup> = nameless.into_iter().map(refused).collect();
+    for group_id in once(named, String::clone) {
+        if let Err(code) = cx.may(AclOperation::Describe, On::Group(&group_id)) {
+            groups.push(ResponseGroup { error_code: code.code(), group_id, ..ResponseGroup::default() });
+            continue;
+        }
+        let operations = if request.include_authorized_operations { cx.operations(On::Group(&group_id)) } else { NOT_ASKED };
+        let describe = |groups: &Groups| groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some());
+        let described = match cx.node.group_service.read_group(&group_id, describe).await {
+            Ok(Ok(described)) if !sees_topics(cx, &described) => ResponseGroup {
+                error_code: ErrorCode::TopicAuthorizationFailed.code(),
+                error_message: Some("The group has described topic(s) that the client is not authorized to describe.".to_owned()),
+                group_id,
+                ..ResponseGroup::default()
+            },
+            Ok(Ok(described)) => ResponseGroup { authorized_operations: operations, ..known(group_id, described) },
+            Ok(Err(is_classic)) => ResponseGroup {
+                error_code: to_wire::group(GroupError::GroupNotFound).code(),
+                error_message: Some(match is_classic {
+                    true => format!("Group {group_id} is not a consumer group."),
+                    false => format!("Group {group_id} not found."),
+                }),
+                group_id,
+                ..ResponseGroup::default()
+            },
+            Err(unavailable) => {
+                ResponseGroup { error_code: to_wire::unavailable(unavailable).code(), group_id, ..ResponseGroup::default() }
+            }
+        };
+        groups.push(described);
+    }
+    ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
+}
+
+/// Whether the client may know of every topic that the group reads. As in Kafka, those that members only subscribe to do not count.
+fn sees_topics(cx: &Context, described: &DescribedConsumers) -> bool {
+    let read = |member: &DescribedConsumer| {
+        let mut topics = member.assigned.iter().chain(&member.target).map(|(_, name, _)| name.as_str());
+        topics.all(|topic| cx.may(AclOperation::Describe, On::Topic(topic)).is_ok())
+    };
+    described.members.iter().all(read)
+}
+
+fn known(group_id: String, described: DescribedConsumers) -> ResponseGroup {
+    ResponseGroup {
+        group_id,
+        group_state: described.state.name().to_owned(),
+        group_epoch: described.epoch.get(),
+        assignment_epoch: described.assigned_epoch.get(),
+        assignor_name: described.assignor.name().to_owned(),
+        members: described.members.into_iter().map(member).collect(),
+        ..ResponseGroup::default()
+    }
+}
+
+fn member(member: DescribedConsumer) -> ResponseMember {
+    let says = member.says;
+    ResponseMember {
+        member_id: member.id.to_string(),
+        instance_id: says.instance.as_ref().map(InstanceId::to_string),
+        rack_id: says.rack.as_deref().map(str::to_owned),
+        member_epoch: if member.is_away { AWAY } else { member.epoch.get() },
+        client_id: says.client_id.to_string(),
+        client_host: says.client_host.to_string(),
+        subscribed_topic_names: says.topics,
+        subscribed_topic_regex: Some(says.pattern.unwrap_or_default()),
+        assignment: ResponseAssignment { topic_partitions: partitions(member.assigned) },
+        target_assignment: ResponseTargetAssignment { topic_partitions: partitions(member.target) },
+        member_type: if says.classic.is_some() { CLASSIC } else { CONSUMER },
+    }
+}
+
+fn partitions(topics: Vec<(TopicId, TopicName, Vec<i32>)>) -> Vec<ResponseTopicPartition> {
+    let topic = |(topic_id, name, partitions): (TopicId, TopicName, Vec<i32>)| ResponseTopicPartition {
+        topic_id,
+        topic_name: name.to_string(),
+        partitions,
+    };
+    topics.into_iter().map(topic).collect()
+}

@@ -1,0 +1,130 @@
+//! What the node answers, a file per API key: each turns one request into one answer by asking the node's parts.
+
+pub mod k00_produce;
+pub mod k01_fetch;
+pub mod k02_list_offsets;
+pub mod k03_metadata;
+pub mod k08_offset_commit;
+pub mod k09_offset_fetch;
+pub mod k10_find_coordinator;
+pub mod k11_join_group;
+pub mod k12_heartbeat;
+pub mod k13_leave_group;
+pub mod k14_sync_group;
+pub mod k15_describe_groups;
+pub mod k16_list_groups;
+pub mod k17_sasl_handshake;
+pub mod k18_api_versions;
+pub mod k19_create_topics;
+pub mod k20_delete_topics;
+pub mod k21_delete_records;
+pub mod k22_init_producer_id;
+pub mod k23_offset_for_leader_epoch;
+pub mod k24_add_partitions_to_txn;
+pub mod k25_add_offsets_to_txn;
+pub mod k26_end_txn;
+pub mod k27_write_txn_markers;
+pub mod k28_txn_offset_commit;
+pub mod k29_describe_acls;
+pub mod k30_create_acls;
+pub mod k31_delete_acls;
+pub mod k32_describe_configs;
+pub mod k33_alter_configs;
+pub mod k34_alter_replica_log_dirs;
+pub mod k35_describe_log_dirs;
+pub mod k36_sasl_authenticate;
+pub mod k37_create_partitions;
+pub mod k42_delete_groups;
+pub mod k43_elect_leaders;
+pub mod k44_incremental_alter_configs;
+pub mod k45_alter_partition_reassignments;
+pub mod k46_list_partition_reassignments;
+pub mod k47_offset_delete;
+pub mod k48_describe_client_quotas;
+pub mod k49_alter_client_quotas;
+pub mod k50_describe_user_scram_credentials;
+pub mod k51_alter_user_scram_credentials;
+pub mod k55_describe_quorum;
+pub mod k57_update_features;
+pub mod k60_describe_cluster;
+pub mod k61_describe_producers;
+pub mod k64_unregister_broker;
+pub mod k65_describe_transactions;
+pub mod k66_list_transactions;
+pub mod k68_consumer_group_heartbeat;
+pub mod k69_consumer_group_describe;
+pub mod k74_list_config_resources;
+pub mod k75_describe_topic_partitions;
+
+mod acls;
+mod configs;
+mod groups;
+
+use std::collections::BTreeSet;
+
+use crate::access::AclOperation;
+use crate::controller::{Broker, ClusterImage};
+use crate::types::BrokerId;
+use crate::wire::error::ErrorCode;
+
+use super::authorization::On;
+use super::context::Context;
+
+/// What is said to who may not do what it asks for.
+const NOT_AUTHORIZED: &str = "Authorization failed.";
+/// What is said to who has made or deleted too many partitions lately.
+const OVER_QUOTA: &str = "The throttling quota has been exceeded.";
+/// What stands there when nobody asked what the client may do.
+const NOT_ASKED: i32 = i32::MIN;
+
+/// What the client may do with the cluster, where it asked and may know of it.
+fn cluster_operations(cx: &Context, asked: bool) -> i32 {
+    match (asked, cx.has_right(AclOperation::Describe, On::Cluster)) {
+        (false, _) => NOT_ASKED,
+        (true, true) => cx.operations(On::Cluster),
+        (true, false) => 0,
+    }
+}
+
+/// What is asked for, each thing once and in order: a frame full of one name must not become an answer that is ten thousand times as long.
+fn once<T, K: Ord>(asked: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
+    let mut seen = BTreeSet::new();
+    asked.into_iter().filter(move |one| seen.insert(named(one)))
+}
+
+/// The data folder as clients name it.
+fn log_dir(cx: &Context) -> String {
+    let folder = cx.node.folder.path();
+    folder.canonicalize().unwrap_or_else(|_| folder.to_owned()).to_string_lossy().into_owned()
+}
+
+/// The replicas on nodes that are not there.
+fn offline(image: &ClusterImage, replicas: &[BrokerId]) -> Vec<i32> {
+    let is_there = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
+    replicas.iter().filter(|id| !is_there(id)).map(|id| id.get()).collect()
+}
+
+/// Where the nodes are that an answer names as leaders (KIP-951), each made of id, host, port and rack: every message has a type of its own.
+fn leader_endpoints<T>(cx: &Context, leaders: &BTreeSet<BrokerId>, made: impl Fn(i32, String, i32, Option<String>) -> T) -> Vec<T> {
+    if leaders.is_empty() {
+        return Vec::new();
+    }
+    let image = cx.node.image();
+    let endpoint = |broker: &Broker| {
+        let (host, port) = cx.address_of(broker.id, &image)?;
+        Some(made(broker.id.get(), host, i32::from(port), broker.rack.clone()))
+    };
+    leaders.iter().filter_map(|id| image.broker(*id)).filter_map(endpoint).collect()
+}
+
+/// The node that clients are told is the controller: it, if they can reach it.
+fn controller_id(cx: &Context, image: &ClusterImage) -> i32 {
+    let serving = cx.node.controller_client.controller_id().filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
+    // Any node hands on what is the controller's.
+    serving.map(|id| if cx.address_of(id, image).is_some() { id } else { cx.node.id() }).map_or(-1, BrokerId::get)
+}
+
+/// The code for a client that knows PRODUCER_FENCED from version `from` on: until then an old epoch was an old epoch.
+fn fenced_since(from: i16, version: i16, code: ErrorCode) -> ErrorCode {
+    if version < from && code == ErrorCode::ProducerFenced { ErrorCode::InvalidProducerEpoch } else { code }
+}

@@ -1,0 +1,129 @@
+//! Charges requests to client quotas and computes throttle times (KIP-219). Inter-broker requests are exempt.
+
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use crate::access::{QuotaKey, Who};
+use crate::broker::state::quotas::Quotas;
+use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
+use crate::types::{Clock, SystemClock, Tick};
+use crate::wire::api::ApiKey;
+
+use super::context::Context;
+use super::reply::PendingResponse;
+
+/// One answer on its way to a client.
+pub struct Answered {
+    /// To what.
+    pub api: ApiKey,
+    /// Bytes of the request.
+    pub request_bytes: usize,
+    /// Bytes of records in the answer.
+    pub records_bytes: usize,
+}
+
+/// Things that a client wants to change partitions with, sorted by whether it may now.
+pub struct Mutations<T> {
+    /// It may.
+    pub allowed: Vec<T>,
+    /// It has done too much lately.
+    pub refused: Vec<T>,
+    /// What it has paid for those that it may.
+    pub charge: Charge,
+}
+
+/// What a client paid before the controller decided.
+#[derive(Default)]
+pub struct Charge {
+    partitions_count: usize,
+    pause_ms: u64,
+}
+
+impl Charge {
+    /// So many partitions were made or deleted in the end: the others cost nothing.
+    pub fn keep(&mut self, cx: &Context, partitions_count: usize) {
+        if partitions_count < self.partitions_count {
+            let undone_count = std::mem::replace(&mut self.partitions_count, partitions_count) - partitions_count;
+            self.pause_ms = cx.node.quotas.state().ledger.refund(cx.node.clock.tick(), who(cx), undone_count);
+        }
+    }
+
+    /// For how long the client has to pause, in milliseconds.
+    pub fn throttle_ms(&self) -> i32 {
+        i32::try_from(self.pause_ms).unwrap_or(i32::MAX)
+    }
+}
+
+fn who(cx: &Context) -> Who<'_> {
+    Who { user: &cx.user, client_id: &cx.client_id }
+}
+
+impl Quotas {
+    /// Notes what an answer and its request take; gives for how long the client has to pause after it, in milliseconds.
+    pub fn settle(&self, cx: &Context, clock: &SystemClock, answered: &Answered) -> u32 {
+        if cx.inside {
+            return 0;
+        }
+        let (now, mut state) = (clock.tick(), self.state());
+        let spent = match answered.api {
+            ApiKey::Produce => state.ledger.spend(now, QuotaKey::ProducerByteRate, who(cx), answered.request_bytes as f64),
+            ApiKey::Fetch => state.ledger.spend(now, QuotaKey::ConsumerByteRate, who(cx), answered.records_bytes as f64),
+            _ => 0,
+        };
+        let pause = spent.max(state.ledger.spend(now, QuotaKey::RequestPercentage, who(cx), 0.0));
+        u32::try_from(pause).unwrap_or(u32::MAX).min(i32::MAX.unsigned_abs())
+    }
+
+    /// How many bytes a client may fetch at once, where that is limited.
+    pub fn fetch_bytes_max(&self, cx: &Context) -> Option<usize> {
+        let limited = self.in_force() && !cx.inside;
+        // A float beyond the type's end becomes its end.
+        limited.then(|| self.state().ledger.read_bytes_max(who(cx)))?.map(|bytes| bytes as usize)
+    }
+
+    /// Whether a client has read too much lately, over whichever connections.
+    pub fn has_read_too_much(&self, cx: &Context, now: Tick) -> bool {
+        self.in_force() && !cx.inside && 0 < self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, who(cx), 0.0)
+    }
+
+    /// Charges a client for the partitions that each item makes or deletes. One that is not `strict` is never refused, because it would not
+    /// understand (KIP-599).
+    pub fn mutate<T>(&self, cx: &Context, items: Vec<T>, strict: bool, partitions: impl Fn(&T) -> usize) -> Mutations<T> {
+        let mut mutations = Mutations { allowed: Vec::new(), refused: Vec::new(), charge: Charge::default() };
+        if !self.in_force() || cx.inside {
+            return Mutations { allowed: items, ..mutations };
+        }
+        let (now, mut state) = (cx.node.clock.tick(), self.state());
+        for item in items {
+            // More is never made at once, and what is paid stays paid where the controller does not answer.
+            let count = partitions(&item).min(PARTITIONS_PER_REQUEST_MAX);
+            let (pause, paid_count, place) = match state.ledger.mutate(now, who(cx), count, strict) {
+                Ok(pause) => (pause, count, &mut mutations.allowed),
+                Err(pause) => (pause, 0, &mut mutations.refused),
+            };
+            place.push(item);
+            mutations.charge.partitions_count += paid_count;
+            mutations.charge.pause_ms = mutations.charge.pause_ms.max(pause);
+        }
+        mutations
+    }
+
+    /// Notes the time that a request took of a thread. What it took counts from the next answer on.
+    pub fn note_time(&self, cx: &Context, took: Duration) {
+        if !cx.inside {
+            let now = cx.node.clock.tick();
+            self.state().ledger.spend(now, QuotaKey::RequestPercentage, who(cx), took.as_secs_f64() * 100.0);
+        }
+    }
+
+    /// Work that notes the time which each of its steps takes.
+    pub fn timed(cx: Arc<Context>, mut work: PendingResponse) -> PendingResponse {
+        Box::pin(std::future::poll_fn(move |task| {
+            let began = Instant::now();
+            let polled: Poll<_> = work.as_mut().poll(task);
+            cx.node.quotas.note_time(&cx, began.elapsed());
+            polled
+        }))
+    }
+}

@@ -1,0 +1,302 @@
+//! Client listener configuration (KIP-103): names, security protocols and per-listener overrides.
+
+use crate::access::{DeclaredUsers, PLAIN_MODULE};
+use crate::config::{self, JAAS, Settings, items_of};
+
+use super::{Advertised, ServerConfig};
+
+const MAP: &str = "listener.security.protocol.map";
+pub const MECHANISMS: &str = "sasl.enabled.mechanisms";
+/// What may stand before [`JAAS`]. A module that is passed over for a slip there would leave PLAIN to all of the cluster's users.
+const OF_MODULES: [&str; 5] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer.", "gssapi."];
+/// Kafka's name of the listener that nobody has named.
+const UNNAMED: &str = "PLAINTEXT";
+
+/// The key of the node's own certificate.
+pub const OWN: &str = "ssl.keystore.location";
+
+/// The key that says whether clients show certificates.
+pub const CLIENTS: &str = "ssl.client.auth";
+
+/// The configuration of one client listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerConfig {
+    /// The listener name, case-insensitive. Clients receive the addresses of the listeners with the same name on other nodes. The
+    /// security protocol comes from `listener.security.protocol.map`, or from the name itself.
+    pub name: String,
+    /// See [`ServerConfig::listen`].
+    pub listen: String,
+    /// See [`ServerConfig::advertise`].
+    pub advertise: Option<Advertised>,
+}
+
+/// An inconsistent listener configuration. A node refuses to start rather than run with less security than was configured.
+#[derive(Debug, thiserror::Error)]
+pub enum ListenerError {
+    /// Two have one name.
+    #[error("two listeners are named {name}: give each its own name and map the names to protocols in {MAP}")]
+    Twice {
+        /// The name.
+        name: String,
+    },
+    /// The map of protocols cannot be read in one way.
+    #[error("{MAP} has an invalid entry '{pair}': expected NAME:PROTOCOL, with one protocol per name")]
+    Map {
+        /// What is no pair, or says otherwise than the first of its name.
+        pair: String,
+    },
+    /// Nothing says what one speaks.
+    #[error("listener {name} has no security protocol: set {MAP}={name}:PLAINTEXT (or SSL, SASL_PLAINTEXT, SASL_SSL)")]
+    NoProtocol {
+        /// Its name.
+        name: String,
+    },
+    /// A setting is missing without which one cannot speak its protocol.
+    #[error("listener {name} uses {protocol}, which needs {key}")]
+    Lacks {
+        /// Its name.
+        name: String,
+        /// What it is to speak.
+        protocol: &'static str,
+        /// The setting.
+        key: &'static str,
+    },
+    /// A setting that protects would hold nowhere.
+    #[error("{key} is set but applies to no listener: it needs a listener that uses {protocols}")]
+    Unused {
+        /// The setting, as it was given.
+        key: String,
+        /// Where it would hold.
+        protocols: &'static str,
+    },
+    /// A login module is for no mechanism, or for no listener: Kafka passes over it.
+    #[error("{key} would be ignored: declare PLAIN users in listener.name.NAME.plain.{JAAS}")]
+    LooseModule {
+        /// The setting, as it was given.
+        key: String,
+    },
+    /// The login module for PLAIN is none that klog has, or cannot be read.
+    #[error("invalid {JAAS} for PLAIN on listener {name}: expected {PLAIN_MODULE} required user_NAME=\"PASSWORD\" …;")]
+    OtherModule {
+        /// The listener's name.
+        name: String,
+    },
+    /// A setting is for a listener that is not there.
+    #[error("{key} matches no listener of this node: the valid names in a config key are {names}")]
+    NoSuch {
+        /// The setting, as it was given.
+        key: String,
+        /// Those that are there, with commas between them.
+        names: String,
+    },
+}
+
+impl ServerConfig {
+    /// Returns all client listeners with upper-case names, starting with that of [`ServerConfig::listen`].
+    pub fn listeners(&self) -> Vec<ListenerConfig> {
+        let name = self.listener_name.clone().unwrap_or_else(|| unnamed(&self.settings).to_owned());
+        let first = ListenerConfig { name, listen: self.listen.clone(), advertise: self.advertise.clone() };
+        let all = [first].into_iter().chain(self.more_listeners.iter().cloned());
+        all.map(|listener| ListenerConfig { name: listener.name.to_ascii_uppercase(), ..listener }).collect()
+    }
+
+    /// Checks that each listener has the configs that its protocol needs, and that each security config applies to some listener.
+    pub fn check_listeners(&self) -> Result<(), ListenerError> {
+        check_map(&self.settings)?;
+        let mut all: Vec<(String, Protocol)> = Vec::new();
+        for ListenerConfig { name, .. } in self.listeners() {
+            if all.iter().any(|(other, _)| *other == name) {
+                return Err(ListenerError::Twice { name });
+            }
+            let (protocol, settings) = (Protocol::of(&self.settings, &name)?, settings_of(&self.settings, &name));
+            for (key, is_needed) in [(OWN, protocol.has_tls), (MECHANISMS, protocol.logs_in)] {
+                if is_needed && set(&settings, key).is_none() {
+                    return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });
+                }
+            }
+            declared_in(&settings, &name)?;
+            all.push((name, protocol));
+        }
+        self.settings.iter().try_for_each(|(key, value)| check_use(&self.settings, &all, key, value))
+    }
+}
+
+/// Whether a setting holds for one of `all` listeners.
+fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: &str) -> Result<(), ListenerError> {
+    let (of, plain) = config::of_listener(key).map_or((None, key), |(name, plain)| (Some(name), plain));
+    let meant: Vec<_> = all.iter().filter(|(name, _)| of.is_none_or(|of| is_written_so(of, name))).collect();
+    if meant.is_empty() {
+        if of.is_some_and(|name| is_controllers(settings, name)) {
+            return Ok(());
+        }
+        let names: Vec<String> = all.iter().map(|(name, _)| name.to_ascii_lowercase()).collect();
+        return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
+    }
+    let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS);
+    let protocols = match (plain, value) {
+        (_, "") | (CLIENTS, "none") => return Ok(()),
+        (_, _) if plain.strip_suffix(JAAS).is_some_and(|mechanism| !OF_MODULES.contains(&mechanism)) => {
+            return Err(ListenerError::LooseModule { key: key.to_owned() });
+        }
+        (OWN, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
+        (CLIENTS, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL, with ssl.keystore.location",
+        (_, _) if is_of_login && !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
+        (_, _) => return Ok(()),
+    };
+    Err(ListenerError::Unused { key: key.to_owned(), protocols })
+}
+
+/// In a key a listener's name has small letters. Kafka passes over any other, and goes by what is set for all.
+fn is_written_so(in_key: &str, name: &str) -> bool {
+    in_key == name.to_ascii_lowercase()
+}
+
+/// Whether the map says one thing of each name: what is passed over might be the TLS of a listener.
+fn check_map(settings: &Settings) -> Result<(), ListenerError> {
+    let is_wrong = |pair: &&str| {
+        pair.split_once(':').is_none_or(|(name, protocol)| !protocol_of(settings, name.trim()).eq_ignore_ascii_case(protocol.trim()))
+    };
+    items_of(settings, MAP).find(is_wrong).map_or(Ok(()), |pair| Err(ListenerError::Map { pair: pair.to_owned() }))
+}
+
+/// Whether `controller.listener.names` has that name: such a listener is not for clients.
+pub fn is_controllers(settings: &Settings, name: &str) -> bool {
+    items_of(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
+}
+
+/// Kafka's name of what the listener of that name speaks, as it is written: by `listener.security.protocol.map`, or the name itself.
+pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
+    let mut pairs = items_of(settings, MAP).filter_map(|pair| pair.split_once(':'));
+    pairs.find(|(named, _)| named.trim().eq_ignore_ascii_case(name)).map_or(name, |(_, protocol)| protocol.trim())
+}
+
+/// A listener that nobody has named is called as what the settings have it speak, unless the map says what Kafka's would.
+fn unnamed(settings: &Settings) -> &'static str {
+    match protocol_of(settings, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
+        true => Protocol { has_tls: set(settings, OWN).is_some(), logs_in: set(settings, MECHANISMS).is_some() }.name(),
+        false => UNNAMED,
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Protocol {
+    pub has_tls: bool,
+    pub logs_in: bool,
+}
+
+impl Protocol {
+    pub fn of(settings: &Settings, name: &str) -> Result<Protocol, ListenerError> {
+        let mut all = [false, true].into_iter().flat_map(|has_tls| [false, true].map(|logs_in| Protocol { has_tls, logs_in }));
+        let found = all.find(|protocol| protocol.name().eq_ignore_ascii_case(protocol_of(settings, name)));
+        found.ok_or_else(|| ListenerError::NoProtocol { name: name.to_owned() })
+    }
+
+    fn name(self) -> &'static str {
+        match (self.has_tls, self.logs_in) {
+            (false, false) => "PLAINTEXT",
+            (false, true) => "SASL_PLAINTEXT",
+            (true, false) => "SSL",
+            (true, true) => "SASL_SSL",
+        }
+    }
+}
+
+/// The node's settings, and over them those for that listener alone.
+pub fn settings_of(settings: &Settings, name: &str) -> Settings {
+    let own = settings.iter().filter_map(|(key, value)| {
+        let (of, plain) = config::of_listener(key)?;
+        is_written_so(of, name).then(|| (plain.to_owned(), value.clone()))
+    });
+    settings.clone().into_iter().chain(own).collect()
+}
+
+/// The modules of other mechanisms declare nobody: the users of SCRAM are the cluster's, as in Kafka.
+pub fn declared_in(settings: &Settings, name: &str) -> Result<Option<DeclaredUsers>, ListenerError> {
+    let module = set(settings, &format!("plain.{JAAS}"));
+    module.map(|text| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
+}
+
+/// A setting, unless it is empty.
+pub fn set<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+    settings.get(name).map(String::as_str).filter(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `names`: of the listeners; none leaves the one unnamed.
+    #[track_caller]
+    fn check(names: &str, set: &str, expected: &str) {
+        let mut names = names.split_whitespace().map(str::to_owned);
+        let mut config = ServerConfig { listener_name: names.next(), ..ServerConfig::default() };
+        config.more_listeners = names.map(|name| ListenerConfig { name, listen: String::new(), advertise: None }).collect();
+        set.split_whitespace().for_each(|setting| config::set(&mut config.settings, setting).expect("a setting"));
+        let names: Vec<_> = config.listeners().into_iter().map(|listener| listener.name).collect();
+        match config.check_listeners() {
+            Ok(()) => assert_eq!(names.join(" "), expected),
+            Err(error) => assert!(error.to_string().starts_with(expected) && expected.contains(' '), "{error}"),
+        }
+    }
+
+    #[test]
+    fn a_listener_without_a_name_speaks_what_is_set() {
+        check("", "", "PLAINTEXT");
+        check("", "sasl.enabled.mechanisms=PLAIN", "SASL_PLAINTEXT");
+        check("", "sasl.enabled.mechanisms=PLAIN ssl.keystore.location=f", "SASL_SSL");
+        check("", "listener.security.protocol.map=PLAINTEXT:SSL ssl.keystore.location=f", "PLAINTEXT");
+        check("", "listener.security.protocol.map=PLAINTEXT:SSL", "listener PLAINTEXT uses SSL, which needs ssl.keystore.location");
+        check("", "ssl.client.auth=required", "ssl.client.auth is set but applies to no listener");
+    }
+
+    #[test]
+    fn no_node_is_more_open_than_was_said() {
+        let map = "listener.security.protocol.map=IN:PLAINTEXT,OUT:sasl_plaintext,ODD:TLS";
+        let with_map = |names, set: &str, expected| check(names, &format!("{map} {set}"), expected);
+        with_map("in Out", "sasl.enabled.mechanisms=PLAIN", "IN OUT");
+        with_map("in out", "listener.name.out.sasl.enabled.mechanisms=PLAIN", "IN OUT");
+        with_map("in out", "", "listener OUT uses SASL_PLAINTEXT, which needs sasl.enabled.mechanisms");
+        with_map("out", "sasl.enabled.mechanisms=PLAIN listener.name.out.sasl.enabled.mechanisms=", "listener OUT uses");
+        with_map("in SSL", "", "listener SSL uses SSL, which needs ssl.keystore.location");
+        with_map("in PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.enabled.mechanisms is set but applies to no listener");
+        with_map("in", "ssl.keystore.location=f", "ssl.keystore.location is set but applies to no listener");
+        let required = "ssl.keystore.location=f listener.name.in.ssl.client.auth=required";
+        with_map("in SSL", required, "listener.name.in.ssl.client.auth is set but applies to no listener");
+        with_map(
+            "SSL",
+            required,
+            "listener.name.in.ssl.client.auth matches no listener of this node: the valid names in a config key are ssl",
+        );
+        with_map(
+            "SSL",
+            "ssl.keystore.location=f listener.name.SSL.ssl.client.auth=none",
+            "listener.name.SSL.ssl.client.auth matches no listener",
+        );
+        let own = "controller.listener.names=PLAINTEXT listener.name.plaintext.sasl.enabled.mechanisms=PLAIN";
+        check("", own, "listener.name.plaintext.sasl.enabled.mechanisms is set but applies to no listener");
+        check("", "listener.security.protocol.map=X:PLAINTEXT,x:SSL", "listener.security.protocol.map has an invalid entry 'x:SSL'");
+        check("", "listener.security.protocol.map=PLAINTEXT=SSL", "listener.security.protocol.map has an invalid entry 'PLAINTEXT=SSL'");
+        with_map("SSL", &format!("{required} controller.listener.names=IN"), "SSL");
+        let plain = "sasl.enabled.mechanisms=PLAIN";
+        with_map("in out", &format!("{plain} listener.name.out.scram-sha-256.sasl.jaas.config=m"), "IN OUT");
+        with_map(
+            "in out",
+            &format!("{plain} listener.name.out.plain.sasl.jaas.config=m"),
+            "invalid sasl.jaas.config for PLAIN on listener OUT",
+        );
+        with_map(
+            "in out",
+            &format!("{plain} listener.name.in.gssapi.sasl.jaas.config=m"),
+            "listener.name.in.gssapi.sasl.jaas.config is set but",
+        );
+        with_map("out", &format!("{plain} sasl.jaas.config=m"), "sasl.jaas.config would be ignored");
+        for mechanism in ["plian", "PLAIN"] {
+            let key = format!("listener.name.out.{mechanism}.sasl.jaas.config");
+            check("out", &format!("{map} {plain} {key}=m"), &format!("{key} would be ignored"));
+        }
+        check("", "listener.security.protocol.map=X:SSL,X:SSL", "PLAINTEXT");
+        with_map("in IN", "", "two listeners are named IN");
+        with_map("in odd", "", "listener ODD has no security protocol");
+        with_map("other", "", "listener OTHER has no security protocol");
+    }
+}

@@ -1,0 +1,126 @@
+//! The configuration a node is started with, and its validation.
+
+pub mod listeners;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use crate::access::Password;
+use crate::client::peer::Secret;
+use crate::config::{BrokerConfig, Settings};
+use crate::os::memory_limit;
+use crate::types::BrokerId;
+
+use listeners::ListenerConfig;
+
+/// The startup configuration of a [`Server`](crate::broker::Server). The default is a single node on `127.0.0.1:9092` with its data in
+/// `./klog-data`.
+///
+/// # Examples
+///
+/// ```
+/// use klog::broker::{Advertised, ServerConfig};
+///
+/// let mut config = ServerConfig {
+///     listen: "0.0.0.0:9092".into(),
+///     advertise: Some(Advertised { host: "broker.example.com".into(), port: 9092 }),
+///     data: "/var/lib/klog".into(),
+///     ..ServerConfig::default()
+/// };
+/// config.settings.insert("num.partitions".into(), "3".into());
+///
+/// config.check_listeners()?;
+/// assert_eq!(config.listeners()[0].name, "PLAINTEXT");
+/// # Ok::<(), klog::broker::ListenerError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct ServerConfig {
+    /// The node id, unique within the cluster.
+    pub node_id: BrokerId,
+    /// The `host:port` of the first client listener. Port 0 picks a free port. `fd:N` takes ownership of the listening socket inherited
+    /// as file descriptor N.
+    pub listen: String,
+    /// The address advertised to clients. By default, a single node advertises the address that each client connected to, and a node in
+    /// a cluster advertises its listen address.
+    pub advertise: Option<Advertised>,
+    /// The name of the first listener; see [`ListenerConfig::name`]. By default the listener is named after its protocol: it uses TLS if
+    /// `ssl.keystore.location` is set, and SASL if `sasl.enabled.mechanisms` is set.
+    pub listener_name: Option<String>,
+    /// Additional client listeners.
+    pub more_listeners: Vec<ListenerConfig>,
+    /// The data directory. It is created if it does not exist.
+    pub data: PathBuf,
+    /// The `host:port` or `fd:N` that serves `/metrics`, `/healthz` and `/readyz`. If `None`, no request metrics are collected.
+    pub http: Option<String>,
+    /// Static broker configs, by their Kafka names. An unknown key or invalid value fails the start.
+    pub settings: Settings,
+    /// How to reach the other nodes. `None` runs a single node.
+    pub cluster: Option<ClusterConfig>,
+    /// A super user to create if the cluster has no users.
+    pub first_user: Option<FirstUser>,
+}
+
+impl Default for ServerConfig {
+    fn default() -> Self {
+        ServerConfig {
+            node_id: BrokerId::new(1).expect("1 is not negative"),
+            listen: "127.0.0.1:9092".to_owned(),
+            advertise: None,
+            listener_name: None,
+            more_listeners: Vec::new(),
+            data: PathBuf::from("klog-data"),
+            http: None,
+            settings: Settings::new(),
+            cluster: None,
+            first_user: None,
+        }
+    }
+}
+
+impl ServerConfig {
+    /// Adds configs that keep the node within the memory limit of the process; see [`BrokerConfig::fit_to_memory`].
+    pub fn fit_to_memory(&mut self) {
+        if let Some(memory_bytes) = memory_limit() {
+            BrokerConfig::fit_to_memory(&mut self.settings, memory_bytes);
+        }
+    }
+
+    /// Whether there are nodes from which this one can learn the metadata.
+    pub(crate) fn has_other_voters(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.voters.keys().any(|id| *id != self.node_id))
+    }
+}
+
+/// An address advertised to clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Advertised {
+    /// A host name or IP address.
+    pub host: String,
+    /// The port. 0 means the port that the listener is bound to.
+    pub port: u16,
+}
+
+/// The configuration of a node that is part of a cluster.
+#[derive(Clone, Debug)]
+pub struct ClusterConfig {
+    /// The `host:port` or `fd:N` of the inter-broker listener.
+    pub internal_listen: String,
+    /// The voters of the metadata quorum and their inter-broker addresses.
+    pub voters: BTreeMap<BrokerId, String>,
+    /// The shared secret that nodes use to authenticate each other.
+    pub secret: Secret,
+}
+
+/// A super user that is created at startup if the cluster has no users.
+#[derive(Clone, Debug)]
+pub struct FirstUser {
+    /// The name.
+    pub name: String,
+    /// The password.
+    pub password: Password,
+}
+
+/// Formats `host:port`, with brackets around an IPv6 address.
+pub fn address_text(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}

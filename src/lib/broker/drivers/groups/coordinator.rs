@@ -1,0 +1,289 @@
+//! What a group coordinator does with a request: the core's steps, and the appends that they ask for, in that order.
+//! Must never know what a request means.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::broker::drivers::coordinators::{
+    Coordinator, CoordinatorRuntime, CoordinatorService, Coordinators, NotStored, OwnLog, State, Stored, batch_of,
+};
+use crate::broker::error::Unavailable;
+use crate::broker::storage::OFFSETS_TOPIC;
+use crate::broker::storage::partition::{WriteError, Written};
+use crate::broker::telemetry::changes::log_rebalances;
+use crate::broker::telemetry::incidents::Incident;
+use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket};
+use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
+use crate::types::{Clock as _, Tick};
+use crate::wire::records::ProducerStamp;
+
+use super::{GroupService, replay, rules};
+
+/// The groups of one partition.
+pub struct Core {
+    pub(super) groups: Groups,
+    /// What they were last told of the cluster.
+    cluster: Arc<ClusterView>,
+    /// When the log was read. Earlier coordinators knew of no topic that was made later.
+    loaded_at: Instant,
+    /// Whether the topics of the offsets have been held against those that there are.
+    is_swept: bool,
+    clock: Stopwatch,
+}
+
+/// A [`Stopwatch`] that was not read for longer belongs to a process that stood still.
+const UNREAD_MS_MAX: u64 = super::HUNG_UP_EVERY_MS + 2_000;
+
+/// The time of groups, which stands still while the node is cut off: their members cannot be heard then, and a node that starts anew gives each
+/// a whole session, too.
+#[derive(Default)]
+struct Stopwatch {
+    read_at: Tick,
+    is_standing: bool,
+    /// How far it is behind the node's time.
+    stood_ms: u64,
+}
+
+impl Stopwatch {
+    /// Its time. That since the last reading counts only if it was to run at both, and the process ran in between.
+    fn read(&mut self, now: Tick, runs: bool) -> Tick {
+        let passed_ms = now.ms_since(self.read_at);
+        if self.is_standing || !runs || UNREAD_MS_MAX < passed_ms {
+            self.stood_ms += passed_ms;
+        }
+        (self.read_at, self.is_standing) = (now, !runs);
+        Tick::from_ms(now.as_ms().saturating_sub(self.stood_ms))
+    }
+
+    /// When it shows that, by the node's time.
+    fn shows_at(&self, time: Tick) -> Option<Tick> {
+        (!self.is_standing).then(|| time.plus_ms(self.stood_ms))
+    }
+}
+
+/// The transaction that a request speaks of: what its records, or its marker, are stamped with.
+#[derive(Clone, Copy)]
+pub(super) enum Within {
+    /// None.
+    Nothing,
+    /// Records of this producer, and what shows that its transaction is one.
+    Transaction(ProducerStamp, TxnProof),
+    /// The end of one.
+    End(EndTxn),
+}
+
+/// Whether a coordinator that has looked for offsets in deleted topics does so once more.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sweep {
+    Once,
+    Again,
+}
+
+impl CoordinatorService for GroupService {
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    type Core = Core;
+    type Reply = Reply;
+    type Rest = ();
+
+    fn runtime(&self) -> &CoordinatorRuntime {
+        &self.runtime
+    }
+
+    fn coordinators(&self) -> &Coordinators<GroupService> {
+        &self.groups.coordinators
+    }
+
+    fn load(&self, log: &OwnLog) -> Option<(Core, ())> {
+        let mut groups = replay::groups_in(log, self, Arc::new(rules(&self.runtime.metadata.config())))?;
+        let mut effects = Vec::new();
+        let now = self.now();
+        groups.replayed(now, self.groups.view.of(self), &mut effects);
+        assert!(effects.is_empty(), "nobody has asked for anything yet");
+        let clock = Stopwatch { read_at: now.tick, ..Stopwatch::default() };
+        Some((Core { groups, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false, clock }, ()))
+    }
+
+    fn go_on(_: &Arc<Coordinator<GroupService>>, _: &Arc<GroupService>, (): ()) {}
+
+    fn next_deadline(core: &Core) -> Option<Tick> {
+        core.clock.shows_at(core.groups.next_deadline()?)
+    }
+}
+
+impl Coordinator<GroupService> {
+    /// Puts a request and waits for its reply.
+    pub(super) async fn ask(
+        self: &Arc<Self>,
+        service: &Arc<GroupService>,
+        within: Within,
+        event: impl FnOnce(Ticket) -> Event,
+    ) -> Result<Reply, Unavailable> {
+        self.loaded().await?;
+        let receiver = {
+            let mut state = self.lock()?;
+            let ticket = state.ticket();
+            match self.steps(service, &mut state, event(ticket), Some((ticket, within))) {
+                Some(reply) => return Ok(reply),
+                None => state.wait(ticket),
+            }
+        };
+        // A coordinator that goes away takes its waiting requests with it: their clients look for the next one.
+        receiver.await.map_err(|_| Unavailable::NotCoordinator)
+    }
+
+    /// Takes in what nobody waits for.
+    pub(super) fn drive(self: &Arc<Self>, service: &Arc<GroupService>, event: Event) {
+        if let Ok(mut state) = self.lock() {
+            self.steps(service, &mut state, event, None);
+        }
+    }
+
+    /// Finds out whether the node has been cut off, or is back.
+    pub(super) fn look_at_clock(&self, service: &GroupService) {
+        if let Ok(mut state) = self.lock() {
+            self.now(service, &mut state.core);
+        }
+    }
+
+    fn now(&self, service: &GroupService, core: &mut Core) -> Now {
+        let (now, is_present) = (service.now(), self.log.is_present());
+        // Topics may be deleted meanwhile.
+        core.is_swept &= is_present;
+        Now { tick: core.clock.read(now.tick, is_present), ..now }
+    }
+
+    /// Looks whose clients are gone while they waited.
+    pub(super) fn look_for_hung_up(self: &Arc<Self>, service: &Arc<GroupService>) {
+        let hung_up = self.lock().map(|mut state| state.take_hung_up());
+        if let Some(tickets) = hung_up.ok().filter(|tickets| !tickets.is_empty()) {
+            self.drive(service, Event::HungUp(tickets));
+        }
+    }
+
+    /// Has the offsets forgotten whose topics are not there: they went while nobody coordinated, or the tombstones were lost.
+    pub(super) fn sweep(self: &Arc<Self>, service: &Arc<GroupService>, sweep: Sweep) {
+        let Ok(mut state) = self.lock() else { return };
+        // Until then a topic that this node does not know may be a new one.
+        if (sweep == Sweep::Again || !state.core.is_swept)
+            && self.log.is_present()
+            && service.controller.knows_all_before(state.core.loaded_at)
+        {
+            state.core.is_swept = true;
+            // Commits are checked against the table, which is ahead of the image.
+            let table = service.runtime.partitions.table();
+            let gone = state.core.groups.topics_committed().into_iter().filter(|(_, id)| table.topic_by_id(*id).is_none());
+            let gone: Vec<_> = gone.map(|(topic, id)| (topic.clone(), id)).collect();
+            if !gone.is_empty() {
+                self.steps(service, &mut state, Event::TopicsGone(gone), None);
+            }
+        }
+    }
+
+    /// One event and what follows from it at once. Returns the reply to `asker`, if it has come.
+    fn steps(
+        self: &Arc<Self>,
+        service: &Arc<GroupService>,
+        state: &mut State<GroupService>,
+        event: Event,
+        asker: Option<(Ticket, Within)>,
+    ) -> Option<Reply> {
+        let (asker, within) = asker.unzip();
+        let within = within.unwrap_or(Within::Nothing);
+        let (mut events, mut effects, mut answer) = (VecDeque::from([event]), Vec::new(), None);
+        if state.core.groups.follows_cluster() || matches!(events.front(), Some(Event::Beat(..))) {
+            let cluster = service.groups.view.of(service);
+            if !Arc::ptr_eq(&cluster, &state.core.cluster) {
+                state.core.cluster = cluster.clone();
+                events.push_front(Event::Cluster(cluster));
+            }
+        }
+        let now = self.now(service, &mut state.core);
+        while let Some(event) = events.pop_front() {
+            state.core.groups.step(now, event, &mut effects);
+            for effect in effects.drain(..) {
+                match effect {
+                    Effect::Append(id, records) => events.extend(self.append(service, id, &records, Within::Nothing)),
+                    Effect::AppendInTransaction(id, records) => events.extend(self.append(service, id, &records, within)),
+                    Effect::AppendMarker(id) => events.extend(self.append_marker(service, id, within)),
+                    Effect::Reply(ticket, reply) if Some(ticket) == asker => answer = Some(reply),
+                    Effect::Reply(ticket, reply) => state.reply(ticket, reply),
+                    Effect::Expelled(group, member, why) => {
+                        service.runtime.partitions.notices().log_incident(&Incident::Expelled { group, member: member.to_string(), why });
+                    }
+                }
+            }
+        }
+        service.coordinators().show(GroupService::next_deadline(&state.core));
+        answer
+    }
+
+    /// Appends while the lock is held, so that the log has the order of the steps. Says what became of it, if that is known at once.
+    fn append(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, records: &[Record], within: Within) -> Option<Event> {
+        let (producer, proof) = match within {
+            Within::Transaction(producer, proof) => (Some(producer), Some(proof)),
+            Within::Nothing | Within::End(_) => (None, None),
+        };
+        let Some(mut batch) = batch_of(records.iter().map(Record::encode), service.runtime.clock.wall(), producer) else {
+            return Some(Event::Refused(id, AppendFailure::TooLarge));
+        };
+        log_rebalances(service.runtime.metadata.node_id(), records);
+        batch.proof = proof.unwrap_or(batch.proof);
+        self.append_batch(service, id, &batch)
+    }
+
+    fn append_marker(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, within: Within) -> Option<Event> {
+        let Within::End(end) = within else { unreachable!("a marker is asked for by who ends a transaction") };
+        self.append_batch(service, id, &ValidBatch::marker(&end, service.runtime.clock.wall()))
+    }
+
+    fn append_batch(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, batch: &ValidBatch) -> Option<Event> {
+        match self.log.append(&service.runtime, batch) {
+            Ok(Stored::Committed) => Some(Event::Committed(id)),
+            Ok(Stored::Waits(written)) => {
+                service.runtime.tasks.spawn(self.clone().finish(service.clone(), id, written));
+                None
+            }
+            Err(error) => Some(Event::Refused(id, failure(&error))),
+        }
+    }
+
+    async fn finish(self: Arc<Self>, service: Arc<GroupService>, id: AppendId, written: Written) {
+        let is_committed =
+            self.log.committed_at_last(&service.runtime, written, |why| self.drive(&service, Event::Late(id, not_stored(why)))).await;
+        self.drive(&service, if is_committed { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) });
+    }
+}
+
+fn failure(error: &WriteError) -> AppendFailure {
+    match error {
+        WriteError::Append(AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. }) => AppendFailure::OldProducer,
+        WriteError::Append(AppendError::OldCoordinatorEpoch { .. }) => AppendFailure::OldCoordinator,
+        WriteError::Append(AppendError::NoTransaction { .. }) => AppendFailure::NoTransaction,
+        other => not_stored(other.into()),
+    }
+}
+
+fn not_stored(why: NotStored) -> AppendFailure {
+    match why {
+        NotStored::NotLeader => AppendFailure::NotLeader,
+        NotStored::NotReplicated => AppendFailure::NotReplicated,
+        NotStored::Storage => AppendFailure::Storage,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_session_runs_out_while_nobody_can_be_heard() {
+        let mut clock = Stopwatch::default();
+        let readings = [(1_000, true), (3_000, false), (60_000, false), (64_000, true), (65_000, true)];
+        let read = readings
+            .map(|(ms, runs)| (clock.read(Tick::from_ms(ms), runs).as_ms(), clock.shows_at(Tick::from_ms(10_000)).map(Tick::as_ms)));
+        assert_eq!(read, [(1_000, Some(10_000)), (1_000, None), (1_000, None), (1_000, Some(73_000)), (2_000, Some(73_000))]);
+        assert_eq!(clock.read(Tick::from_ms(80_000), true).as_ms(), 2_000, "the process was paused");
+    }
+}

@@ -1,0 +1,177 @@
+//! The driver of the group coordinators. Executes what the core of `group/` asks for; must never decide what a group may do.
+
+mod coordinator;
+mod replay;
+mod view;
+
+use std::sync::Arc;
+
+use crate::access::Authorizer;
+use crate::broker::error::Unavailable;
+use crate::broker::storage::OFFSETS_TOPIC;
+use crate::broker::storage::partition::Partition;
+use crate::config::BrokerConfig;
+use crate::group::{Assignor, EndTransaction, Event, GroupError, GroupRules, Groups, Migration, Now, Reply, Ticket};
+use crate::log::{EndTxn, TxnProof};
+use crate::types::{Clock as _, LeaderEpoch, TopicId, TopicName};
+use crate::wire::records::ProducerStamp;
+
+use super::coordinators::{CoordinatorRuntime, Coordinators};
+use super::quorum::ControllerClient;
+use coordinator::{Sweep, Within};
+
+/// How often it is looked whether clients have gone while they waited for their groups.
+const HUNG_UP_EVERY_MS: u64 = 5_000;
+
+/// The group coordinators of one node, and what they know of the cluster.
+#[derive(Clone, Default)]
+pub struct GroupCoordinators {
+    pub(crate) coordinators: Arc<Coordinators<GroupService>>,
+    view: Arc<view::View>,
+}
+
+/// Routes requests to the group coordinators of this node and runs their timers.
+pub struct GroupService {
+    pub runtime: CoordinatorRuntime,
+    pub controller: ControllerClient,
+    pub authorizer: Option<Authorizer>,
+    pub groups: GroupCoordinators,
+}
+
+impl GroupService {
+    /// Puts a request about a group to its coordinator and waits for the reply.
+    pub async fn ask_group(self: &Arc<Self>, group: &str, event: impl FnOnce(Ticket) -> Event) -> Result<Reply, Unavailable> {
+        let coordinator = self.groups.coordinators.of_key(self, group)?;
+        coordinator.ask(self, Within::Nothing, event).await
+    }
+
+    /// The same for offsets that count when a producer's transaction is committed.
+    pub async fn ask_group_in_transaction(
+        self: &Arc<Self>,
+        group: &str,
+        (producer, proof): (ProducerStamp, TxnProof),
+        event: impl FnOnce(Ticket) -> Event,
+    ) -> Result<Reply, Unavailable> {
+        let coordinator = self.groups.coordinators.of_key(self, group)?;
+        coordinator.ask(self, Within::Transaction(producer, proof), event).await
+    }
+
+    /// Ends a producer's transaction in a partition of `__consumer_offsets`: the marker is committed and what was staged counts, or is gone.
+    /// Only under `leader_epoch`, where one is given.
+    pub async fn end_offsets_transaction(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+        leader_epoch: Option<LeaderEpoch>,
+        end: EndTxn,
+    ) -> Result<Result<(), GroupError>, Unavailable> {
+        let coordinator = self.groups.coordinators.over(&self, &partition)?;
+        if leader_epoch.is_some_and(|meant| meant != coordinator.log.leader_epoch()) {
+            return Err(Unavailable::NotCoordinator);
+        }
+        let event = EndTransaction { producer_id: end.producer_id, commits: end.commits };
+        match coordinator.ask(&self, Within::End(end), |ticket| Event::EndTransaction(ticket, event)).await? {
+            Reply::EndTransaction(ended) => Ok(ended),
+            other => unreachable!("an event is answered in kind, not by {other:?}"),
+        }
+    }
+
+    /// Looks at a group where it is coordinated.
+    pub async fn read_group<R>(self: &Arc<Self>, group: &str, read: impl FnOnce(&Groups) -> R) -> Result<R, Unavailable> {
+        let coordinator = self.groups.coordinators.of_key(self, group)?;
+        coordinator.loaded().await?;
+        Ok(read(&coordinator.lock()?.core.groups))
+    }
+
+    /// Looks at all groups that this node coordinates, partition by partition.
+    pub async fn read_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Result<Vec<R>, Unavailable> {
+        let mut found = Vec::new();
+        for coordinator in self.groups.coordinators.here(self) {
+            found.extend(coordinator.read(|core| read(&core.groups)).await?);
+        }
+        Ok(found)
+    }
+
+    /// The same without waiting: nothing of a partition that is not read by now. One that lacks replicas may not be for as long as that
+    /// lasts.
+    pub fn read_loaded_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Vec<Option<R>> {
+        self.groups.coordinators.here(self).iter().map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups))).collect()
+    }
+
+    /// The partition of `__consumer_offsets` that holds a group, where this node leads it.
+    pub fn partition_of_group(&self, group: &str) -> Result<Arc<Partition>, Unavailable> {
+        self.runtime.partition_here(OFFSETS_TOPIC, group)
+    }
+
+    fn now(&self) -> Now {
+        Now { tick: self.runtime.clock.tick(), wall: self.runtime.clock.wall() }
+    }
+
+    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that sessions and offsets expire even if no
+    /// request arrives.
+    pub async fn run(self: Arc<Self>) {
+        let coordinators = &self.groups.coordinators;
+        coordinators.here(&self);
+        let later = || self.runtime.clock.tick().plus_ms(self.runtime.metadata.config().offsets_retention_check_ms.max(1));
+        let (mut look_for_expired, mut look_for_hung_up) = (later(), self.runtime.clock.tick());
+        loop {
+            coordinators.rest(&self, look_for_expired.min(look_for_hung_up)).await;
+            let gone = self.runtime.partitions.take_gone();
+            if !gone.is_empty() {
+                self.runtime.tasks.spawn(self.clone().forget_offsets_in(gone));
+            }
+            let now = self.runtime.clock.tick();
+            for coordinator in coordinators.all() {
+                coordinator.look_at_clock(&self);
+                if coordinator.next_deadline().is_some_and(|at| at <= now) {
+                    coordinator.drive(&self, Event::TimePassed);
+                }
+                if look_for_expired <= now {
+                    coordinator.drive(&self, Event::ExpireOffsets);
+                    coordinator.sweep(&self, Sweep::Again);
+                    tokio::task::yield_now().await;
+                }
+                if look_for_hung_up <= now {
+                    coordinator.look_for_hung_up(&self);
+                    coordinator.sweep(&self, Sweep::Once);
+                }
+            }
+            if look_for_hung_up <= now {
+                look_for_hung_up = now.plus_ms(HUNG_UP_EVERY_MS);
+            }
+            if look_for_expired <= now {
+                look_for_expired = later();
+            }
+        }
+    }
+
+    /// Has the offsets in these topics forgotten. Each node does so for the groups that it coordinates.
+    async fn forget_offsets_in(self: Arc<Self>, topics: Vec<(TopicName, TopicId)>) {
+        for coordinator in self.groups.coordinators.here(&self) {
+            if coordinator.loaded().await.is_ok() {
+                coordinator.drive(&self, Event::TopicsGone(topics.clone()));
+                // Each may have written tens of thousands of tombstones.
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+}
+
+/// What an operator has set for groups.
+fn rules(config: &BrokerConfig) -> GroupRules {
+    let positive = |ms: i32| u64::try_from(ms).unwrap_or_default();
+    GroupRules {
+        session_timeout_ms_min: positive(config.group_session_ms_min),
+        session_timeout_ms_max: positive(config.group_session_ms_max),
+        initial_rebalance_delay_ms: config.group_initial_rebalance_delay_ms,
+        members_max: config.group_members_max,
+        new_member_join_timeout_ms: GroupRules::default().new_member_join_timeout_ms,
+        consumers_max: config.group_consumer.members_max,
+        assignors: config.group_consumer.assignors.iter().filter_map(|name| Assignor::of(name)).collect(),
+        migration: Migration {
+            upgrades: matches!(&*config.group_consumer.migration_policy, "bidirectional" | "upgrade"),
+            downgrades: matches!(&*config.group_consumer.migration_policy, "bidirectional" | "downgrade"),
+        },
+        offset_metadata_len_max: config.offset_metadata_max,
+        offsets_retention_ms: u64::try_from(config.offsets_retention_ms).unwrap_or_default(),
+    }
+}

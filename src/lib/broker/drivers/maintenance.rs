@@ -1,0 +1,159 @@
+//! Background log maintenance: rolling, retention, flushes, compaction and checkpoints. This module decides when a job runs; each log
+//! decides what is due.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::broker::runtime::supervisor::Supervisor;
+use crate::broker::state::metadata::Metadata;
+use crate::broker::storage::disk::Disk;
+use crate::broker::storage::flushes::Flushes;
+use crate::broker::storage::partitions::Partitions;
+use crate::broker::telemetry::notices::{FileWork, Notice};
+use crate::os::{DESCRIPTORS, MAPPINGS, PrivateMemory};
+use crate::types::{Clock as _, SystemClock};
+
+use super::quorum::ControllerClient;
+
+/// How often each log is asked what is due: settings that are given in milliseconds are kept to about that.
+const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(1);
+
+/// Rounds that sync closed segments begin no more often: each asks every partition, and small segments are closed all the time.
+const FLUSH_CLOSED_EVERY: Duration = Duration::from_millis(250);
+
+/// How long files that could not be removed are left alone.
+const REMOVED_AGAIN_AFTER: Duration = Duration::from_secs(3);
+
+/// How often it is looked whether the node holds memory that it does not use.
+const MEMORY_EVERY: Duration = Duration::from_secs(10);
+
+/// Schedules log maintenance. Each method is a separate task that runs until dropped, so a slow job does not delay the others.
+pub struct Maintenance {
+    pub clock: SystemClock,
+    pub metadata: Metadata,
+    pub controller: ControllerClient,
+    pub partitions: Partitions,
+    pub disk: Disk,
+    pub supervisor: Supervisor,
+}
+
+impl Maintenance {
+    /// Rolls segments, applies retention and starts the flushes that `flush.ms` requires.
+    pub async fn housekeeping(self: Arc<Self>) {
+        let mut retention_at =
+            self.clock.tick().plus_ms(self.metadata.config().retention_check_ms.min(self.metadata.config().first_retention_ms));
+        // Not the node's: a request that waits for a sync is not to stand in line behind thousands for which nobody does.
+        let flushes = Flushes::new(self.supervisor.clone());
+        loop {
+            tokio::time::sleep(HOUSEKEEPING_EVERY).await;
+            for (scarce, what, limit) in
+                [(&DESCRIPTORS, "file descriptors", "ulimit -Hn"), (&MAPPINGS, "memory mappings", "vm.max_map_count")]
+            {
+                if scarce.were_short() {
+                    self.partitions.notices().log_once(&Notice::Scarce { what, limit });
+                }
+            }
+            let now = self.clock.tick();
+            let retention = retention_at <= now && self.controller.is_up_to_date();
+            if retention {
+                retention_at = now.plus_ms(self.metadata.config().retention_check_ms);
+            }
+            let own = self.clone();
+            let due = self
+                .supervisor
+                .spawn_blocking("log retention", move || own.partitions.housekeeping(&own.clock, retention))
+                .await
+                .unwrap_or_default();
+            let begun: Vec<_> = due.iter().map(|(partition, end)| flushes.begin(partition, *end, self.clock.wall())).collect();
+            for flush in begun {
+                // A log whose sync failed refuses appends itself.
+                flush.succeeds().await;
+            }
+        }
+    }
+
+    /// Flushes segments as soon as they are closed.
+    pub async fn flush_closed(self: Arc<Self>) {
+        loop {
+            self.partitions.rolled().await;
+            let (own, rest) = (self.clone(), tokio::time::sleep(FLUSH_CLOSED_EVERY));
+            // A log whose sync failed refuses appends itself.
+            self.supervisor.spawn_blocking("a segment flush", move || own.partitions.flush_closed(&own.clock)).await;
+            rest.await;
+        }
+    }
+
+    /// Compacts logs.
+    pub async fn compaction(self: Arc<Self>) {
+        let (mut has_failed, mut has_more) = (false, false);
+        while self.metadata.config().cleaner {
+            let (began, rests) = (self.clock.tick(), !std::mem::take(&mut has_more));
+            // The rest may be shortened meanwhile.
+            while rests && let left_ms @ 1.. = began.plus_ms(self.metadata.config().cleaner_rest_ms).ms_since(self.clock.tick()) {
+                tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_EVERY)).await;
+            }
+            if !self.controller.is_up_to_date() {
+                continue;
+            }
+            let own = self.clone();
+            let round = self
+                .supervisor
+                .spawn_blocking("log compaction", move || own.partitions.compact(&own.clock, own.metadata.config().cleaner_keys_bytes_max))
+                .await;
+            has_more = matches!(round, Some((true, _)));
+            let failure = round.and_then(|(_, done)| done.err()).map(|error| error.to_string());
+            // Once is no news: a topic may have been deleted meanwhile. It is tried again after the next rest.
+            let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
+            self.disk.note_compaction(failure.filter(|_| had_failed));
+        }
+    }
+
+    /// Removes the files of deleted partitions.
+    pub async fn removal(self: Arc<Self>) {
+        loop {
+            let removals = self.partitions.removals().await;
+            // A start that finds a mark and no folder takes that for a loss, where the name is given to this node again by then.
+            self.partitions.checkpoint_offsets().await;
+            // The node is not held meanwhile: whoever stops it need not wait.
+            let failures = move || removals.into_iter().filter_map(|removal| Some((removal.run().err()?, removal))).collect::<Vec<_>>();
+            let (errors, left): (Vec<_>, Vec<_>) =
+                self.supervisor.spawn_blocking("log deletion", failures).await.unwrap_or_default().into_iter().unzip();
+            errors.iter().for_each(|error| self.partitions.faults().file_failed(FileWork::Delete, error));
+            if !left.is_empty() {
+                // These may be what fills the disk.
+                tokio::time::sleep(REMOVED_AGAIN_AFTER).await;
+                self.partitions.remove_later(left);
+            }
+        }
+    }
+
+    /// Writes all checkpoint files, which shortens the next recovery.
+    pub async fn checkpoints(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().flush_checkpoint_ms)).await;
+            self.partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
+        }
+    }
+
+    /// Checkpoints high watermarks and log start offsets, which change more often.
+    pub async fn offset_checkpoints(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().mark_checkpoint_ms)).await;
+            self.partitions.checkpoint_offsets().await;
+        }
+    }
+
+    /// Returns free heap memory to the operating system.
+    pub async fn memory(self: Arc<Self>) {
+        let mut memory = PrivateMemory::default();
+        loop {
+            tokio::time::sleep(MEMORY_EVERY).await;
+            let looked = self.supervisor.spawn_blocking("memory trimming", move || {
+                // Where the system does not say how much there is, the heaps stay as they are.
+                let _ = memory.give_back();
+                memory
+            });
+            memory = looked.await.unwrap_or_default();
+        }
+    }
+}

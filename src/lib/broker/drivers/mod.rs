@@ -1,0 +1,8 @@
+//! The tasks and threads that run the state machines on real disks, sockets and clocks. Each driver is a struct of the handles it uses.
+
+pub mod coordinators;
+pub mod groups;
+pub mod maintenance;
+pub mod quorum;
+pub mod replication;
+pub mod txn;

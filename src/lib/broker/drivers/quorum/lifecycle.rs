@@ -1,0 +1,376 @@
+//! The broker lifecycle: register, catch up with the metadata log, open the partitions, send heartbeats, and shut down.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::broker::error::{ControlError, MetadataError, StartError};
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::runtime::tasks::Tasks;
+use crate::broker::state::metadata::Metadata;
+use crate::broker::state::peers::Peers;
+use crate::broker::storage::partitions::{Lacking, Partitions};
+use crate::broker::telemetry::incidents::Incident;
+use crate::broker::telemetry::notices::Notice;
+use crate::config::{Layers, Settings, TopicConfig};
+use crate::controller::{BrokerLife, Command, Logs, Partition, Registration, Reply};
+use crate::log::Shutdown;
+use crate::os::{even_if_full, write_file};
+use crate::types::files::BROKER_EPOCH;
+use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
+use crate::types::{BrokerEpoch, BrokerId, Clock as _, PartitionIndex, SystemClock, TopicId};
+
+use super::controller::{Beat, BeatAnswer, Intent};
+use super::driver::Ask as DriverAsk;
+use super::health::HealthCheck;
+use super::{ControllerClient, QuorumHandle, applier};
+
+/// How long a node rests before it asks the same again.
+const AGAIN: Duration = Duration::from_millis(50);
+/// After so long without a registration the operator is told.
+const WAITING_TOLD_AFTER: Duration = Duration::from_secs(5);
+/// In how many steps the length of a session is counted.
+const SESSION_STEPS: u32 = 10;
+/// A shorter time in which the process did not run is no standstill, however short sessions are.
+const STANDSTILL_MIN: Duration = Duration::from_millis(500);
+/// A node whose socket has refused is taken for dead for a session, and so long at least. It is tried four times a second.
+const REFUSAL_HOLDS_MIN: Duration = Duration::from_millis(1_500);
+/// How long clients wait after a standstill for a word of the controller.
+const CATCH_UP_MAX: Duration = Duration::from_secs(3);
+/// For so many lengths of a session a partition whose replicas here are empty waits for one that is away.
+const HEIR_SESSIONS_MAX: u32 = 5;
+/// How long a leaving node waits for others to lead what it led, and for another controller.
+const LEAVE_MAX: Duration = Duration::from_millis(1_500);
+
+/// Where other nodes and their clients reach this one.
+#[derive(Clone, Debug, Default)]
+pub struct Reachable {
+    /// What clients of other nodes are told of this one; none where it is alone, for then each is told the address that it reached.
+    pub advertised: Option<(String, u16)>,
+    /// The same for each of its listeners, by name; the one above is that of the first.
+    pub listeners: BTreeMap<String, (String, u16)>,
+    /// Where other nodes call.
+    pub internal: Option<(String, u16)>,
+}
+
+/// Registers this broker with the controller, sends its heartbeats and hands over leadership at shutdown.
+pub struct Lifecycle {
+    pub clock: SystemClock,
+    pub metadata: Metadata,
+    pub quorum: QuorumHandle,
+    pub controller: ControllerClient,
+    pub peers: Arc<Peers>,
+    pub partitions: Partitions,
+    pub tasks: Tasks,
+    pub initial_voters: BTreeSet<BrokerId>,
+}
+
+impl Lifecycle {
+    /// Registers the node, opens its partitions and waits until it may lead. Takes as long as there is no controller.
+    pub async fn join(self: &Arc<Self>, reachable: Reachable, settings: &Settings) -> Result<(), StartError> {
+        let none = Settings::new();
+        let registration = Registration {
+            broker: self.metadata.node_id(),
+            incarnation: self.quorum.incarnation(),
+            logs: self.log_state(),
+            advertised: reachable.advertised,
+            listeners: reachable.listeners,
+            internal: reachable.internal,
+            rack: self.metadata.config().rack.clone(),
+            min_in_sync: Some(TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: settings }, &none).min_insync_replicas),
+        };
+        let life = tokio::select! {
+            life = self.register(&registration) => life,
+            never = self.log_waiting() => match never {},
+        };
+        // Epochs only rise. Metadata that do not reach as far as this folder lack topics that it has, and these would be taken for deleted ones.
+        if self.read_epoch().is_some_and(|noted| life.epoch <= noted) {
+            return Err(MetadataError::OldMetadata { path: self.partitions.folder().path().to_owned() }.into());
+        }
+        let path = self.partitions.folder().path().join(BROKER_EPOCH);
+        // Not synced: after a power cut nobody vouches for the logs in any case.
+        let epoch = life.epoch.get().to_string().into_bytes();
+        even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
+        self.quorum.set_life(life);
+        let mut said_bare = None;
+        let (reply, opened) = oneshot::channel();
+        if self.quorum.applier.send(applier::Ask::Open(reply)).is_ok()
+            && let Ok(opened) = opened.await
+        {
+            let Lacking { short, bare } = opened?;
+            if !short.is_empty() {
+                self.register(&Registration { logs: Logs::Short(short), ..registration.clone() }).await;
+                // Where it cannot be written the next start says the same again.
+                self.partitions.checkpoint_offsets().await;
+            }
+            if !bare.is_empty() {
+                self.register(said_bare.insert(Registration { logs: Logs::Bare(bare), ..registration })).await;
+            }
+        }
+        loop {
+            match self.heartbeat(life, Intent::Serve).await {
+                Ok(BeatAnswer::Known { fenced: false, index }) => {
+                    self.metadata.wait_for(index, Instant::now() + Duration::from_secs(60)).await;
+                    if let Some(registration) = said_bare {
+                        self.tasks.spawn(Arc::clone(self).give_up_waiting(life, registration));
+                    }
+                    return Ok(());
+                }
+                Ok(BeatAnswer::Stale) => self.partitions.notices().log_once(&Notice::Unregistered),
+                Ok(BeatAnswer::Known { .. }) | Err(_) => {}
+            }
+            tokio::time::sleep(AGAIN).await;
+        }
+    }
+
+    /// Reports empty logs again after a timeout, so that a node that stays offline does not leave their partitions leaderless. Most of them
+    /// never had a record.
+    async fn give_up_waiting(self: Arc<Self>, life: BrokerLife, registration: Registration) {
+        let Logs::Bare(bare) = &registration.logs else { return };
+        // For whom each of them waits, and how often it was seen to since.
+        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> = bare.iter().map(|log| (*log, None)).collect();
+        while !waits.is_empty() {
+            let image = self.metadata.image();
+            let Some(broker) = image.broker(life.broker).filter(|broker| broker.epoch == life.epoch) else { return };
+            waits.retain(|(topic, index), wait| {
+                let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
+                // A leader with which this node is not in sync yet may have died in the same power cut.
+                let now = now.filter(|now| now.leader.is_none() || now.emptied.contains(&life.broker));
+                let looks = |heir| wait.filter(|(before, _)| *before == heir).map_or(0, |(_, looks)| looks + 1);
+                *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::heir).map(|heir| (heir, looks(heir)));
+                now.is_some()
+            });
+            let over = || waits.iter().filter_map(|(log, wait)| Some((*log, wait.filter(|(_, looks)| HEIR_SESSIONS_MAX <= *looks)?.0)));
+            if let Some((_, heir)) = over().next().filter(|_| broker.is_active()) {
+                let logs = Logs::Bare(over().map(|(log, _)| log).collect());
+                // What has no answer is said again the next time.
+                if self.controller.control(Command::RegisterBroker(Registration { logs, ..registration.clone() })).await.is_ok() {
+                    self.partitions.notices().log_once(&Notice::GaveUp { heir });
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().broker_session_ms)).await;
+        }
+    }
+
+    /// Logs which voters the node is waiting for, so that it does not appear to hang.
+    async fn log_waiting(&self) -> Infallible {
+        tokio::time::sleep(WAITING_TOLD_AFTER).await;
+        // One that joins knows them from its settings alone.
+        let mut others = self.quorum.roles.members().voters;
+        others.extend(&self.initial_voters);
+        others.remove(&self.metadata.node_id());
+        if !others.is_empty() {
+            let troubles = others.into_iter().filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)));
+            self.partitions.notices().log_once(&Notice::Waits(troubles.collect()));
+        }
+        std::future::pending().await
+    }
+
+    /// What is left of the logs that this node wrote before.
+    fn log_state(&self) -> Logs {
+        match self.intact_epoch() {
+            Some(epoch) => Logs::Whole(epoch),
+            None if self.is_new_disk() => Logs::Gone,
+            None => Logs::Unsure,
+        }
+    }
+
+    /// That there are no partitions does not say so by itself: a power cut takes those that are young, and may leave the note of the epoch empty.
+    fn is_new_disk(&self) -> bool {
+        !self.partitions.folder().path().join(BROKER_EPOCH).exists()
+            && self.partitions.folder().partitions().is_ok_and(|found| found.is_empty())
+    }
+
+    /// The epoch under which the logs were written, if nothing of them can have been lost since.
+    fn intact_epoch(&self) -> Option<BrokerEpoch> {
+        match self.partitions.folder().shutdown() {
+            // A process that dies loses nothing that was written, for the page cache outlives it.
+            Shutdown::Clean | Shutdown::ProcessDied => self.read_epoch(),
+            Shutdown::PowerLost => None,
+        }
+    }
+
+    fn read_epoch(&self) -> Option<BrokerEpoch> {
+        let text = std::fs::read_to_string(self.partitions.folder().path().join(BROKER_EPOCH)).ok()?;
+        text.trim().parse().ok().and_then(BrokerEpoch::new)
+    }
+
+    async fn register(&self, registration: &Registration) -> BrokerLife {
+        loop {
+            match self.controller.control(Command::RegisterBroker(registration.clone())).await {
+                Ok(Reply::Registered(Ok(epoch))) => return BrokerLife { broker: registration.broker, epoch },
+                // The process that was this node before is not known to be dead yet.
+                Ok(_) | Err(_) => tokio::time::sleep(AGAIN).await,
+            }
+        }
+    }
+
+    async fn heartbeat(&self, life: BrokerLife, intent: Intent) -> Result<BeatAnswer, ControlError> {
+        self.controller.beat(Beat { life, applied: self.metadata.applied(), ready: true, intent }).await
+    }
+
+    /// Sends heartbeats until dropped: at the configured interval, and immediately after a controller change or after being fenced.
+    pub async fn run(self: Arc<Self>, health: HealthCheck) {
+        let silence = AtomicU32::new(0);
+        tokio::select! {
+            () = self.send_heartbeats(&silence, health) => (),
+            () = self.detect_isolation(&silence) => (),
+            () = self.detect_pauses(&silence) => (),
+        }
+    }
+
+    /// Returns the heartbeat interval and the session timeout. If the controller's timeout is shorter than this node's, it applies.
+    fn heartbeat_timing(&self) -> (Duration, Duration) {
+        let settings = self.metadata.config();
+        let granted_ms = Some(self.quorum.granted_ms.load(Ordering::Relaxed)).filter(|ms| (1..settings.broker_session_ms).contains(ms));
+        let every_ms =
+            granted_ms.map_or(settings.broker_heartbeat_ms, |ms| settings.broker_heartbeat_ms.min(ms / HEARTBEATS_PER_SESSION_MIN));
+        (Duration::from_millis(every_ms), Duration::from_millis(granted_ms.unwrap_or(settings.broker_session_ms)))
+    }
+
+    async fn send_heartbeats(&self, silence: &AtomicU32, mut health: HealthCheck) {
+        let round_max = Duration::from_millis(self.metadata.config().broker_session_ms);
+        let mut seen = self.metadata.watch();
+        while let Some(life) = self.quorum.life() {
+            // It would be given partitions of which it knows nothing, and keep those that are others' by now. Silent, it is as one that is cut off.
+            if health.is_stalled() {
+                tokio::time::sleep(AGAIN).await;
+                continue;
+            }
+            if self.metadata.image().departed().contains(&self.metadata.node_id()) {
+                self.partitions.notices().log_once(&Notice::Unregistered);
+            }
+            let role = self.quorum.roles.role();
+            let (sent, before) = (Instant::now(), silence.load(Ordering::Relaxed));
+            let intent = health.intent();
+            let reported = async {
+                // It would answer itself as the controller that it was.
+                if role.i_lead && self.quorum.standstill.is_unsure(sent) {
+                    self.controller.control(Command::Confirm).await?;
+                }
+                self.heartbeat(life, intent).await
+            };
+            // What comes of it is seen in the image; a report that gets lost is followed by another. The way to the controller and back may take
+            // longer than the interval.
+            tokio::select! {
+                told = tokio::time::timeout(round_max, reported) => {
+                    if let Ok(Ok(BeatAnswer::Known { index, .. })) = told {
+                        let (every, session) = self.heartbeat_timing();
+                        *self.quorum.answered.locked() = Some((sent..sent + every + session, index));
+                        silence.fetch_sub(before, Ordering::Relaxed);
+                        self.set_isolated(false);
+                    } else if let Ok(Ok(BeatAnswer::Stale)) = told {
+                        self.partitions.notices().log_once(&Notice::Unregistered);
+                    }
+                }
+                _ = self.quorum.roles.changed_from(role) => continue,
+            }
+            let fenced = async {
+                // What was seen is let go here: nothing is held over a rest.
+                let _ = seen.wait_for(|seen| seen.image.broker(self.metadata.node_id()).is_none_or(|broker| broker.fenced)).await;
+            };
+            tokio::select! {
+                () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
+                _ = self.quorum.roles.changed_from(role) => (),
+                () = fenced => tokio::time::sleep(AGAIN).await,
+            }
+        }
+    }
+
+    /// Isolates the node after a session without a heartbeat response. Time is counted in steps, so a process pause counts as only one.
+    async fn detect_isolation(&self, silence: &AtomicU32) {
+        let mut is_told = false;
+        loop {
+            let (_, session) = self.heartbeat_timing();
+            tokio::time::sleep((session / SESSION_STEPS).max(Duration::from_millis(1))).await;
+            let is_long = SESSION_STEPS <= silence.fetch_add(1, Ordering::Relaxed) + 1;
+            is_told &= is_long;
+            if is_long {
+                // Dead are those whose sockets refuse. Just after a standstill they have not been tried again yet.
+                let now = Instant::now();
+                let since = now.checked_sub(session.max(REFUSAL_HOLDS_MIN)).filter(|_| !self.quorum.standstill.is_unsure(now));
+                let is_dead = |id| since.map_or(self.peers.is_dead(id), |since| self.peers.is_still_dead(id, since.into_std()));
+                let is_cut_off = self.controller.may_be_outvoted(|id| !is_dead(id)) || self.hears_of_controller(session).await;
+                // A report may have been answered meanwhile.
+                self.set_isolated(is_cut_off && SESSION_STEPS <= silence.load(Ordering::Relaxed));
+                if !is_cut_off && self.quorum.roles.role().leader.is_none() && !std::mem::replace(&mut is_told, true) {
+                    self.partitions.notices().log_incident(&Incident::NoController);
+                }
+            }
+        }
+    }
+
+    /// After a process pause of half a session, holds client requests until the metadata is current. If the controller does not respond and
+    /// a whole session has passed, isolates the node.
+    async fn detect_pauses(&self, silence: &AtomicU32) {
+        let mut now = Instant::now();
+        loop {
+            let (ran, session) = (now, self.heartbeat_timing().1);
+            let standstill = (session / 2).max(STANDSTILL_MIN);
+            self.quorum.standstill.set_sure_until(now + standstill);
+            // A moment at which it stood still, and when it went on.
+            let mut missed = None;
+            let mut rest = standstill / 2;
+            loop {
+                tokio::time::sleep(rest).await;
+                let sure_until = std::mem::replace(&mut now, Instant::now()) + standstill;
+                if sure_until < now {
+                    missed = Some((sure_until, now));
+                }
+                let Some((moment, went_on)) = missed else { break };
+                if self.controller.knows_all_before(moment)
+                    || !self.controller.may_be_outvoted(|id| !self.peers.is_still_dead(id, moment.into_std()))
+                {
+                    break;
+                }
+                if went_on + CATCH_UP_MAX <= now {
+                    if ran + session <= now {
+                        silence.fetch_max(SESSION_STEPS, Ordering::Relaxed);
+                        self.set_isolated(true);
+                    }
+                    break;
+                }
+                rest = AGAIN / 10;
+            }
+        }
+    }
+
+    /// Whether a voter that can be reached has a controller. A firewall that refuses makes the living look dead, and they go on without this node.
+    async fn hears_of_controller(&self, within: Duration) -> bool {
+        let reached = &self.quorum.roles.members().voters & &self.peers.reach().borrow().connected;
+        let asked = join_all(reached.into_iter().map(|peer| tokio::time::timeout(within, self.controller.has_other_controller(peer))));
+        asked.await.contains(&Ok(true))
+    }
+
+    /// Tells the partitions whether other nodes may have taken over their leadership.
+    fn set_isolated(&self, cut_off: bool) {
+        if self.quorum.cut_off.send_if_modified(|known| std::mem::replace(known, cut_off) != cut_off) {
+            self.partitions.cut_off(self.clock.tick(), cut_off);
+            self.partitions.notices().log_incident(if cut_off { &Incident::CutOff } else { &Incident::Serves });
+        }
+    }
+
+    /// Hands over partition and quorum leadership. Returns at once if no other broker is alive.
+    pub async fn leave(&self) {
+        self.quorum.stops.store(true, Ordering::Relaxed);
+        let others = self.metadata.image().brokers().any(|broker| broker.id != self.metadata.node_id() && !broker.fenced);
+        let Some(life) = self.quorum.life().filter(|_| others) else { return };
+        let leaving = async {
+            if let Ok(BeatAnswer::Known { index, .. }) = self.heartbeat(life, Intent::Leave).await {
+                self.metadata.wait_for(index, Instant::now() + LEAVE_MAX).await;
+            }
+            let role = self.quorum.roles.role();
+            if role.i_lead && self.quorum.driver.give(DriverAsk::HandOver).is_ok() {
+                self.quorum.roles.changed_from(role).await;
+            }
+        };
+        // It goes in any case: what it could not give away is taken from it when it is gone.
+        let _ = tokio::time::timeout(LEAVE_MAX, leaving).await;
+    }
+}

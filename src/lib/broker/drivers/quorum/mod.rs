@@ -1,0 +1,308 @@
+//! This node's member of the metadata quorum.
+//!
+//! * `driver`: the thread that runs Raft.
+//! * `applier`: the thread that applies committed entries.
+//! * `controller`: the task that decides commands while this node is the leader.
+//! * `client`: sends commands to the controller, wherever it is.
+//! * `lifecycle`: registration, heartbeats and controlled shutdown.
+
+mod applied;
+mod applier;
+mod client;
+mod controller;
+mod driver;
+mod entry;
+mod health;
+mod lifecycle;
+mod roles;
+mod standstill;
+
+pub use applier::Publisher;
+pub use client::{ControllerClient, answer_control};
+pub use controller::{Beat, BeatAnswer, Controller};
+pub use driver::Unavailable;
+pub use health::HealthCheck;
+pub use lifecycle::{Lifecycle, Reachable};
+pub use roles::{Members, Role};
+
+pub(crate) use driver::Ask as DriverAsk;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use crate::broker::config::{ServerConfig, address_text};
+use crate::broker::error::StartError;
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::runtime::supervisor::{Supervisor, joined};
+use crate::broker::state::metadata::Metadata;
+use crate::broker::state::peers::Peers;
+use crate::broker::telemetry::notices::{Notice, Notices};
+use crate::controller::BrokerLife;
+use crate::os::FolderDisk;
+use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
+use crate::types::files::QUORUM;
+use crate::types::{BrokerId, Uuid, limits};
+
+use applier::{Applier, ApplierInbox};
+use driver::{Driver, DriverInbox, DriverQueue, TICK};
+use roles::Roles;
+
+/// How many heartbeats of the quorum's leader may be lost before it is taken for gone.
+const HEARTBEATS_PER_TIMEOUT: u32 = 5;
+/// Half a second, however long the timeout is: a node that starts waits for a heartbeat to learn who leads.
+const HEARTBEAT_TICKS_MAX: u32 = 25;
+
+/// A handle to this node's member of the metadata quorum. Clones share their state.
+#[derive(Clone)]
+pub struct QuorumHandle {
+    pub(crate) driver: DriverInbox,
+    pub(crate) roles: Arc<Roles>,
+    applier: ApplierInbox,
+    controller: mpsc::Sender<controller::Ask>,
+    failed: watch::Sender<Option<String>>,
+    /// Names this process among all that were this node.
+    incarnation: Uuid,
+    life: Arc<Mutex<Option<BrokerLife>>>,
+    /// Whether the controller may have given this node's leaderships away without its knowledge.
+    cut_off: watch::Sender<bool>,
+    /// The same for a process that stood still.
+    pub(crate) standstill: Arc<standstill::Standstill>,
+    /// The length of a session at the controller that answered last, in milliseconds; 0 where that is this node, or it has not said.
+    granted_ms: Arc<AtomicU64>,
+    /// The last acknowledged heartbeat.
+    answered: Arc<Mutex<Option<HeartbeatAck>>>,
+    /// Whether this node has begun to stop.
+    stops: Arc<AtomicBool>,
+    threads: Arc<Mutex<Vec<JoinHandle<()>>>>,
+}
+
+/// The period, starting when a heartbeat was sent, in which its response counts as recent, and the controller's log index in it.
+type HeartbeatAck = (Range<Instant>, u64);
+
+/// What the threads and the task of the quorum work with, until they are started.
+pub struct Parts {
+    quorum: Quorum<FolderDisk>,
+    driver: DriverQueue,
+    applier: Receiver<applier::Ask>,
+    controller: mpsc::Receiver<controller::Ask>,
+}
+
+impl QuorumHandle {
+    /// Opens the quorum's files. Nothing runs yet.
+    pub fn open(config: &ServerConfig, incarnation: Uuid, election_ms: u64, data: &Path) -> Result<(QuorumHandle, Parts), StartError> {
+        let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
+        let voters = match &config.cluster {
+            Some(cluster) => cluster.voters.keys().copied().collect(),
+            None => BTreeSet::from([config.node_id]),
+        };
+        let mut seed = [0; 8];
+        getrandom::fill(&mut seed).expect("the system always has randomness");
+        let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
+        let election_ticks = u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
+        let quorum = QuorumConfig {
+            me: config.node_id,
+            voters,
+            election_ticks,
+            heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
+            seed: u64::from_le_bytes(seed),
+        };
+        let quorum = Quorum::open(disk, quorum).map_err(|error| match error {
+            RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog => {
+                StartError::DamagedQuorum { folder: data.join(QUORUM), error, has_others: config.has_other_voters() }
+            }
+            other => other.into(),
+        })?;
+        applied::check(data, &quorum.status())?;
+        let (driver, driver_queue) = DriverInbox::new();
+        let (applier, applier_queue) = channel();
+        let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_ASKS_MAX);
+        let handle = QuorumHandle {
+            driver,
+            roles: Arc::default(),
+            applier,
+            controller,
+            failed: watch::channel(None).0,
+            incarnation,
+            life: Arc::default(),
+            cut_off: watch::channel(false).0,
+            standstill: Arc::new(standstill::Standstill::new()),
+            granted_ms: Arc::default(),
+            answered: Arc::default(),
+            stops: Arc::default(),
+            threads: Arc::default(),
+        };
+        Ok((handle, Parts { quorum, driver: driver_queue, applier: applier_queue, controller: controller_queue }))
+    }
+
+    /// Names this process among all that were this node.
+    pub fn incarnation(&self) -> Uuid {
+        self.incarnation
+    }
+
+    /// This node's registration, once it is through.
+    pub fn life(&self) -> Option<BrokerLife> {
+        *self.life.locked()
+    }
+
+    fn set_life(&self, life: BrokerLife) {
+        *self.life.locked() = Some(life);
+    }
+
+    fn answered(&self) -> Option<HeartbeatAck> {
+        self.answered.locked().clone()
+    }
+
+    /// Whether the controller may have given this node's leaderships away without its knowledge.
+    pub fn is_cut_off(&self) -> bool {
+        *self.cut_off.borrow()
+    }
+
+    /// Waits until it is cut off, or is not any more.
+    pub async fn cut_off_comes_to(&self, wanted: bool) {
+        let _ = self.cut_off.subscribe().wait_for(|cut_off| *cut_off == wanted).await;
+    }
+
+    /// How the quorum stands.
+    pub async fn status(&self) -> Result<Status, Unavailable> {
+        self.driver.ask(DriverAsk::Status).await
+    }
+
+    /// Waits until this node can take part no more, and says why.
+    pub async fn failed(&self) -> String {
+        let mut failed = self.failed.subscribe();
+        let why = failed.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
+        why.unwrap_or_default()
+    }
+
+    /// Ends the threads, soon.
+    pub fn stop(&self) {
+        // Where too much waits it ends with its process, or when its disk fails.
+        let _ = self.driver.give(DriverAsk::Stop);
+    }
+
+    /// Ends the threads and waits for that. Not for tasks.
+    pub fn stop_blocking(&self) {
+        let _ = self.driver.give_blocking(DriverAsk::Stop);
+        let threads = std::mem::take(&mut *self.threads.locked());
+        for thread in threads {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Starts the quorum's threads. They end when the handle is told to stop.
+pub fn start(publisher: Publisher, supervisor: &Supervisor, parts: Parts) -> io::Result<mpsc::Receiver<controller::Ask>> {
+    let Parts { quorum, driver, applier, controller } = parts;
+    let Publisher { metadata, peers, partitions, .. } = &publisher;
+    let handle = publisher.quorum.clone();
+    let own_index = quorum.status().last_index;
+    let work = Driver {
+        quorum,
+        queue: driver,
+        applier: handle.applier.clone(),
+        peers: peers.clone(),
+        roles: handle.roles.clone(),
+        me: metadata.node_id(),
+        snapshot_bytes: metadata.config().metadata_snapshot_bytes,
+        watchdog: Arc::clone(partitions.watchdog()),
+        standstill_max: Duration::from_millis(metadata.config().broker_session_ms / 2).max(limits::STANDSTILL_MIN),
+    };
+    let (own, watching) = (handle.clone(), supervisor.clone());
+    let driving = thread("klog-quorum", move || {
+        run_thread(&own, &watching, "the Raft driver", || work.run());
+        // Nothing more can be committed, so the applier stops too.
+        let _ = own.applier.send(applier::Ask::Stop);
+    })?;
+    let (own, watching) = (handle.clone(), supervisor.clone());
+    let applying = thread("klog-applier", move || {
+        run_thread(&own, &watching, "the metadata applier", || Applier::new(publisher, own_index).run(&applier));
+    })
+    .inspect_err(|_| handle.stop())?;
+    handle.threads.locked().extend([driving, applying]);
+    Ok(controller)
+}
+
+/// Runs the body of a quorum thread, and reports an error or a panic through [`QuorumHandle::failed`].
+fn run_thread<E: Display>(handle: &QuorumHandle, supervisor: &Supervisor, name: &str, work: impl FnOnce() -> Result<(), E>) {
+    let reason = match supervisor.run(name, work) {
+        Some(Ok(())) => return,
+        Some(Err(error)) => {
+            tracing::error!(target: "klog::broker", "{name} failed: {error}");
+            Some(error.to_string())
+        }
+        None => supervisor.failure().map(str::to_owned),
+    };
+    handle.failed.send_replace(reason);
+}
+
+fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work)
+}
+
+/// Tells the quorum whom it can reach and who has died.
+pub async fn follow_reach(handle: QuorumHandle, peers: Arc<Peers>) {
+    let mut reach = peers.reach();
+    reach.mark_changed();
+    while reach.changed().await.is_ok() {
+        let now = reach.borrow_and_update().clone();
+        // Where the driver has too much to do it is told again; who is dead stays so.
+        while handle.driver.give(DriverAsk::Reach(now.clone())).is_err() {
+            tokio::time::sleep(TICK).await;
+        }
+    }
+}
+
+/// Keeps a connection to each node that the settings or the image speak of, that keeps one to this node, or to which this one was referred
+/// for its registration.
+pub async fn follow_members(
+    handle: QuorumHandle,
+    metadata: Metadata,
+    peers: Arc<Peers>,
+    notices: Arc<Notices>,
+    initial_voters: BTreeMap<BrokerId, String>,
+) {
+    let (mut seen, mut callers, mut referred) = (metadata.watch(), peers.callers(), peers.referred());
+    let mut watched = tokio::task::JoinSet::new();
+    loop {
+        let image = seen.borrow_and_update().image.clone();
+        let registered = image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
+        // Later ones win. What a caller says must not: it may be a second process with the number of one that runs, and would be taken for that.
+        let mut addresses = BTreeMap::from_iter(referred.borrow_and_update().clone().filter(|_| handle.life().is_none()));
+        addresses.extend(callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())));
+        addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
+        addresses.extend(initial_voters.clone());
+        drop(image);
+        for (&id, address) in &addresses {
+            if peers.learn(id, address) {
+                let (peers, notices) = (peers.clone(), notices.clone());
+                watched.spawn(async move {
+                    let tell = |address: &str, why| notices.log_once(&Notice::Refused { id, address: address.to_owned(), why });
+                    peers.watch(id, tell).await;
+                });
+            }
+        }
+        // One that was unregistered may still have to vote for its own going.
+        let members = handle.roles.members();
+        for id in peers.ids().into_iter().filter(|id| !addresses.contains_key(id) && !members.voters.contains(id)) {
+            peers.forget(id);
+        }
+        tokio::select! {
+            changed = seen.changed() => if changed.is_err() { return },
+            _ = callers.changed() => (),
+            _ = referred.changed() => (),
+            Some(ended) = watched.join_next() => joined(ended).unwrap_or_default(),
+            () = handle.roles.members_changed_from(&members) => (),
+        }
+    }
+}

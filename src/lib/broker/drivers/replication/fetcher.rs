@@ -1,0 +1,435 @@
+//! The task that copies from one leader: everything that this node follows there, in one fetch at a time. Owns what is asked for when;
+//! must never decide what an answer means: the partition's core says that.
+//!
+//! One fetch waits at the leader for records. A partition that is new, or whose rest is over, does not wait behind it: it is asked for at once
+//! over another connection, and that lets the waiting fetch go, so that the next one has it too.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::broker::runtime::SHARE_THREAD_AFTER;
+use crate::broker::storage::partition::{Copied, CopyError, Heard, Partition};
+use crate::broker::storage::partitions::Partitions;
+use crate::broker::storage::replication::Inbox;
+use crate::client::peer::Lane;
+use crate::types::{BrokerId, Clock as _, LeaderEpoch, Offset, Tick};
+use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
+use crate::wire::api::k02_list_offsets as k02;
+use crate::wire::codec::Records;
+use crate::wire::error::ErrorCode;
+
+use super::Replicator;
+use super::session::{Asked, Key, Limits, Session};
+
+/// The version of Fetch that followers speak: it names a replica's registration.
+const FETCH_VERSION: i16 = 17;
+/// The version of ListOffsets that followers speak.
+const LIST_OFFSETS_VERSION: i16 = 9;
+/// How long a fetch that waits for nothing may take.
+const FRESH_MAX: Duration = Duration::from_secs(2);
+/// How long a waiting fetch may take to come back once it was let go, in milliseconds.
+const LET_GO_MS: u64 = 20;
+/// The first rest after a failure, in milliseconds; each further one is twice as long, up to `replica.fetch.backoff.ms`.
+const REST_MS_MIN: u64 = 10;
+
+/// A partition that is copied.
+struct Followed {
+    partition: Arc<Partition>,
+    /// How long the last rest was, in milliseconds; 0 since the last success.
+    rest_ms: u64,
+}
+
+/// The task of one leader.
+pub(super) struct Fetcher {
+    replicator: Arc<Replicator>,
+    leader: BrokerId,
+    inbox: Arc<Inbox>,
+    followed: BTreeMap<Key, Followed>,
+    /// Partitions that are not asked for before then.
+    rests: BTreeMap<Key, Tick>,
+    /// What is asked for at present; partitions that rest are not in it.
+    wanted: BTreeMap<Key, Asked>,
+    /// Partitions whose place in `wanted` may differ from what the leader was told.
+    changed: BTreeSet<Key>,
+    session: Session,
+}
+
+impl Fetcher {
+    pub(super) fn new(replicator: Arc<Replicator>, leader: BrokerId, inbox: Arc<Inbox>) -> Fetcher {
+        let (followed, wanted, changed) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        Fetcher { replicator, leader, inbox, followed, rests: BTreeMap::new(), wanted, changed, session: Session::default() }
+    }
+
+    /// Copies until it is dropped.
+    pub(super) async fn run(mut self) {
+        let mut failed_ms = 0;
+        loop {
+            self.take_in();
+            self.flush().await;
+            if self.wanted.is_empty() {
+                // What the leader keeps of the session is forgotten there in time.
+                self.session.restart();
+                self.changed.clear();
+                self.wait(self.next_rest()).await;
+                continue;
+            }
+            match self.fetch().await {
+                true => failed_ms = 0,
+                false => {
+                    // The leader is gone, or on its way: another one may be known any moment.
+                    let followed: Vec<Key> = self.followed.keys().copied().collect();
+                    followed.into_iter().for_each(|key| _ = self.ask(key));
+                    failed_ms = (failed_ms * 2).clamp(REST_MS_MIN, self.rest_ms_max());
+                    let until = self.replicator.clock.tick().plus_ms(failed_ms);
+                    self.session.restart();
+                    self.wait(Some(until)).await;
+                }
+            }
+        }
+    }
+
+    fn rest_ms_max(&self) -> u64 {
+        self.replicator.metadata.config().replica_fetch_backoff_ms.max(REST_MS_MIN)
+    }
+
+    fn limits(&self, wait_ms: i32) -> Limits {
+        let settings = self.replicator.metadata.config();
+        Limits {
+            me: self.replicator.metadata.node_id(),
+            broker_epoch: self.replicator.controller.broker_epoch(),
+            wait_ms,
+            bytes_min: settings.replica_fetch_bytes_min,
+            bytes_max: settings.replica_fetch_response_bytes_max,
+            partition_bytes_max: settings.replica_fetch_bytes_max,
+        }
+    }
+
+    fn next_rest(&self) -> Option<Tick> {
+        self.rests.values().copied().min()
+    }
+
+    /// Waits for a change of what is followed, or until then.
+    async fn wait(&self, until: Option<Tick>) {
+        match until {
+            None => self.inbox.wake.notified().await,
+            Some(until) => {
+                let patience = Duration::from_millis(until.ms_since(self.replicator.clock.tick()));
+                let _ = tokio::time::timeout(patience, self.inbox.wake.notified()).await;
+            }
+        }
+    }
+
+    /// Takes in what changed, and ends rests that are over. Returns the partitions that are wanted anew.
+    fn take_in(&mut self) -> BTreeSet<Key> {
+        let now = self.replicator.clock.tick();
+        let mut fresh = BTreeSet::new();
+        for partition in self.inbox.take() {
+            let key = (partition.topic_id(), partition.tp().partition);
+            self.followed.insert(key, Followed { partition, rest_ms: 0 });
+            fresh.insert(key);
+        }
+        fresh.extend(self.rests.iter().filter(|(_, until)| **until <= now).map(|(key, _)| *key));
+        fresh.retain(|key| self.ask(*key));
+        self.hold_back(now);
+        fresh.retain(|key| self.wanted.contains_key(key));
+        fresh
+    }
+
+    /// Has throttled partitions rest while this node has taken too much for them.
+    fn hold_back(&mut self, now: Tick) {
+        let Some(rate) = self.replicator.metadata.config().follower_throttle_rate else { return };
+        let Some(until) = self.replicator.partitions.replication().taken.pause(now, rate) else { return };
+        let me = self.replicator.metadata.node_id();
+        for (key, followed) in &self.followed {
+            if self.wanted.contains_key(key) && followed.partition.is_throttled(me, me) {
+                self.wanted.remove(key);
+                self.changed.insert(*key);
+                self.rests.insert(*key, until);
+            }
+        }
+    }
+
+    /// Notes what was taken for a partition, where a throttle counts it.
+    fn note_taken(&self, partition: &Partition, answer: &ResponsePartition) {
+        let Some(rate) = self.replicator.metadata.config().follower_throttle_rate else { return };
+        let me = self.replicator.metadata.node_id();
+        if let Records::Here(bytes) = &answer.records
+            && partition.is_throttled(me, me)
+        {
+            self.replicator.partitions.replication().taken.take(self.replicator.clock.tick(), rate, bytes.len());
+        }
+    }
+
+    /// Notes what is to be asked of a partition now, which ends its rest, or lets go of it if this node does not follow it here any more.
+    fn ask(&mut self, key: Key) -> bool {
+        self.changed.insert(key);
+        self.rests.remove(&key);
+        let Some(followed) = self.followed.get(&key) else { return false };
+        match followed.partition.copy_ask().filter(|(ask, _)| ask.leader == self.leader) {
+            Some((ask, log_start)) => {
+                self.wanted.insert(key, Asked { ask, log_start });
+                true
+            }
+            None => {
+                self.wanted.remove(&key);
+                self.followed.remove(&key);
+                false
+            }
+        }
+    }
+
+    /// Has a partition rest, longer each time.
+    fn rest(&mut self, key: Key) {
+        let (now, most) = (self.replicator.clock.tick(), self.rest_ms_max());
+        self.wanted.remove(&key);
+        self.changed.insert(key);
+        if let Some(followed) = self.followed.get_mut(&key) {
+            followed.rest_ms = (followed.rest_ms * 2).clamp(REST_MS_MIN, most);
+            self.rests.insert(key, now.plus_ms(followed.rest_ms));
+        }
+    }
+
+    /// Brings to the disk what `flush.messages` and `flush.ms` ask for. To be done before anything is asked for: the question tells the leader that
+    /// all before it is here. A partition that fails rests, and is not asked for before it succeeds.
+    async fn flush(&mut self) {
+        let now = self.replicator.clock.wall();
+        let due = |key: &Key| {
+            let partition = &self.followed.get(key).filter(|_| self.wanted.contains_key(key))?.partition;
+            let end = partition.with_log(|log| log.flush_due(now).then(|| log.end()))??;
+            Some((*key, self.replicator.flushes.begin(partition, end, now)))
+        };
+        for (key, flush) in self.changed.iter().filter_map(due).collect::<Vec<_>>() {
+            if !flush.succeeds().await {
+                self.rest(key);
+            }
+        }
+    }
+
+    /// One fetch that waits at the leader, and those of new partitions meanwhile. Returns whether the leader answered.
+    async fn fetch(&mut self) -> bool {
+        let limits = self.limits(self.replicator.metadata.config().replica_fetch_wait_ms);
+        let request = self.session.request(&self.wanted, &self.changed, &limits);
+        self.changed.clear();
+        let replicator = Arc::clone(&self.replicator);
+        let leader = self.leader;
+        let mut waiting = pin!(replicator.peers.call(leader, Lane::Fetch, FETCH_VERSION, &request));
+        // Partitions that the waiting fetch does not have. It may come to wait after it was let go, so that is done again until it is back.
+        let (mut fresh, mut again) = (BTreeSet::new(), None);
+        let response = loop {
+            let until = [self.next_rest(), again].into_iter().flatten().min();
+            tokio::select! {
+                response = &mut waiting => break response,
+                () = self.wait(until) => {
+                    fresh.extend(self.take_in());
+                    fresh.retain(|key| self.wanted.contains_key(key));
+                    if !fresh.is_empty() {
+                        // An answer that comes too late travels all the same, and more of those would only slow the waiting one down.
+                        again = self.fetch_fresh(&fresh).await.then(|| self.replicator.clock.tick().plus_ms(LET_GO_MS));
+                    }
+                }
+            }
+        };
+        let Ok(response) = response else { return false };
+        let began = self.session.is_new();
+        if !self.session.answered(&response) {
+            // Where only the session is lost, the next request names everything; what names everything and is refused has to rest.
+            return !began;
+        }
+        let asked: BTreeMap<Key, Asked> = keys(&response).into_iter().filter_map(|key| Some((key, *self.session.told(&key)?))).collect();
+        self.take_answers(response, &asked).await;
+        true
+    }
+
+    /// Asks for partitions at once, without waiting for records, and for few of them. Gives whether that was over in time.
+    async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) -> bool {
+        self.flush().await;
+        let asked: BTreeMap<Key, Asked> = fresh.iter().filter_map(|key| Some((*key, *self.wanted.get(key)?))).collect();
+        let limits = self.limits(0);
+        let request = self.session.one_off(&asked, &Limits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits });
+        // If that fails the waiting fetch fails too.
+        let calling = self.replicator.peers.call(self.leader, Lane::Control, FETCH_VERSION, &request);
+        let Ok(called) = tokio::time::timeout(FRESH_MAX, calling).await else { return false };
+        if let Ok(response) = called {
+            self.take_answers(response, &asked).await;
+        }
+        true
+    }
+
+    async fn take_answers(&mut self, response: FetchResponse, asked: &BTreeMap<Key, Asked>) {
+        let (mut note_recovery, mut note_start, mut began) = (false, false, Instant::now());
+        for topic in response.responses {
+            for answer in topic.partitions {
+                // Each may make files, and there is a task like this for each leader: with all threads taken no heartbeat would pass.
+                if SHARE_THREAD_AFTER <= began.elapsed() {
+                    tokio::task::yield_now().await;
+                    began = Instant::now();
+                }
+                let Some(key) = key(topic.topic_id, answer.partition_index) else { continue };
+                let (Some(asked), Some(followed)) = (asked.get(&key), self.followed.get(&key)) else { continue };
+                self.note_taken(&followed.partition, &answer);
+                if answer.records.bytes().is_some_and(|records| !records.is_empty()) {
+                    self.session.served(key);
+                }
+                let copied = self.copied(Arc::clone(&followed.partition), *asked, answer).await;
+                match copied {
+                    Ok(Copied::Ignored) => _ = self.ask(key),
+                    Ok(copied @ (Copied::AskOn | Copied::NoteRecoveryPoint | Copied::NoteStart)) => {
+                        note_start |= copied == Copied::NoteStart;
+                        note_recovery |= copied == Copied::NoteRecoveryPoint;
+                        if let Some(followed) = self.followed.get_mut(&key) {
+                            followed.rest_ms = 0;
+                        }
+                        self.ask(key);
+                    }
+                    // A log that cannot be written or cut is tried again: there may be room on the disk by then.
+                    Ok(Copied::Rest | Copied::AskRange) | Err(CopyError::Append(_)) => self.rest(key),
+                    Err(CopyError::Cut(_)) => {
+                        // It may have come some way.
+                        note_recovery = true;
+                        self.rest(key);
+                    }
+                    Err(CopyError::Gone) => {
+                        self.followed.remove(&key);
+                        self.wanted.remove(&key);
+                        self.changed.insert(key);
+                    }
+                }
+            }
+        }
+        if note_recovery {
+            self.replicator.partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
+        } else if note_start {
+            self.replicator.partitions.checkpoint_offsets().await;
+        }
+    }
+
+    /// Takes one partition's answer in; asks where the leader's log begins and ends where that is needed.
+    async fn copied(&self, partition: Arc<Partition>, asked: Asked, answer: ResponsePartition) -> Result<Copied, CopyError> {
+        let copied = take_in(&self.replicator, partition.clone(), asked, answer).await?;
+        if copied != Copied::AskRange {
+            return Ok(copied);
+        }
+        let Some((start, end)) = self.range(&partition, &asked).await else { return Ok(Copied::Rest) };
+        let replicator = Arc::clone(&self.replicator);
+        let cut = move |_: &Partitions| {
+            partition.copied(&asked.ask, Heard::Range { start, end }, replicator.clock.tick(), replicator.clock.wall())
+        };
+        self.replicator.partitions.spawn_blocking("a log truncation", cut).await.unwrap_or(Ok(Copied::Rest))
+    }
+
+    /// Where the leader's log begins and ends.
+    async fn range(&self, partition: &Partition, asked: &Asked) -> Option<(Offset, Offset)> {
+        let mut found = [None; 2];
+        for (place, timestamp) in found.iter_mut().zip([-2, -1]) {
+            let partition_asked = k02::RequestPartition {
+                partition_index: partition.tp().partition.get(),
+                current_leader_epoch: asked.ask.leader_epoch.get(),
+                timestamp,
+            };
+            let topic = k02::RequestTopic { name: partition.tp().topic.to_string(), partitions: vec![partition_asked] };
+            let request =
+                k02::ListOffsetsRequest { replica_id: self.replicator.metadata.node_id().get(), topics: vec![topic], ..Default::default() };
+            let response = self.replicator.peers.call(self.leader, Lane::Control, LIST_OFFSETS_VERSION, &request).await.ok()?;
+            let answer = response.topics.into_iter().next()?.partitions.into_iter().next()?;
+            *place = Offset::new(answer.offset).filter(|_| answer.error_code == ErrorCode::None.code());
+        }
+        let [start, end] = found;
+        Some((start?, end?))
+    }
+}
+
+fn key(topic: crate::types::TopicId, index: i32) -> Option<Key> {
+    Some((topic, crate::types::PartitionIndex::new(index)?))
+}
+
+fn keys(response: &FetchResponse) -> Vec<Key> {
+    let of_topic = |topic: &crate::wire::api::k01_fetch::ResponseTopic| {
+        topic.partitions.iter().filter_map(|answer| key(topic.topic_id, answer.partition_index)).collect::<Vec<_>>()
+    };
+    response.responses.iter().flat_map(of_topic).collect()
+}
+
+/// Takes one partition's answer in. Records are appended on this task, as a producer's are; a log is cut on a blocking thread.
+async fn take_in(
+    replicator: &Arc<Replicator>,
+    partition: Arc<Partition>,
+    asked: Asked,
+    answer: ResponsePartition,
+) -> Result<Copied, CopyError> {
+    let (tick, wall) = (replicator.clock.tick(), replicator.clock.wall());
+    let diverging = answer.diverging_epoch;
+    if answer.error_code == ErrorCode::None.code()
+        && let Some(end) = Offset::new(diverging.end_offset)
+    {
+        let log_start = Offset::new(answer.log_start_offset).unwrap_or_default();
+        let heard = Heard::Diverging { epoch: LeaderEpoch::new(diverging.epoch), end, log_start };
+        let cut = move |_: &Partitions| partition.copied(&asked.ask, heard, tick, wall);
+        return replicator.partitions.spawn_blocking("a log truncation", cut).await.unwrap_or(Ok(Copied::Rest));
+    }
+    let none = bytes::Bytes::new();
+    let heard = match ErrorCode::from(answer.error_code) {
+        ErrorCode::None => match (Offset::new(answer.high_watermark), Offset::new(answer.log_start_offset), &answer.records) {
+            (Some(high_watermark), Some(log_start), records) => {
+                let batches: &[u8] = match records {
+                    Records::Here(bytes) => bytes,
+                    Records::Null | Records::Elsewhere { .. } => &none,
+                };
+                Heard::Records { batches, high_watermark, log_start }
+            }
+            (None, _, _) | (_, None, _) => Heard::Failed,
+        },
+        ErrorCode::OffsetOutOfRange => Heard::OutOfRange,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => Heard::NotNow,
+        _ => Heard::Failed,
+    };
+    partition.copied(&asked.ask, heard, tick, wall)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::Server;
+    use crate::broker::storage::TRANSACTIONS_TOPIC;
+    use crate::log::{LogConfig, ValidBatch};
+    use crate::replica::{Acks, Assignment};
+    use crate::wire::records::{BatchBuilder, BatchOptions};
+
+    /// The next question tells the leader that they are here. Else a power cut that takes all nodes takes what was acknowledged.
+    #[tokio::test]
+    async fn records_are_on_the_disk_before_more_is_asked_for() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let server = Server::alone(folder.path()).await;
+        let (node, leader) = (Arc::clone(server.node()), BrokerId::new(7).expect("not negative"));
+        let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
+        let partition = node.txn_service.runtime.partition_here(TRANSACTIONS_TOPIC, "t").expect("is led here");
+        let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+        config.topic.flush_messages = Some(1);
+        let (tick, wall) = (node.clock.tick(), node.clock.wall());
+        partition.configure(tick, &Arc::new(config));
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(0, None, Some(b"v"), &[]).expect("room");
+        let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+        let epoch = partition.append(&batch, Acks::Leader, tick, wall).expect("appends").epoch;
+        let replicas = std::collections::BTreeSet::from([node.id(), leader]);
+        let assignment = Assignment {
+            removing: [].into(),
+            leader: Some(leader),
+            leader_epoch: epoch.next(),
+            partition_epoch: 9,
+            isr: replicas.clone(),
+            replicas,
+            eligible: BTreeMap::new(),
+        };
+        partition.assigned(tick, assignment);
+        let inbox = Arc::new(Inbox::default());
+        inbox.push(Arc::clone(&partition));
+        let mut fetcher = Fetcher::new(crate::broker::server::wiring::replicator(&node), leader, inbox);
+        assert_eq!(fetcher.take_in().len(), 1);
+        fetcher.flush().await;
+        assert_eq!(partition.with_log(|log| log.recovery_point().get()), Some(1));
+        assert_eq!(fetcher.wanted.len(), 1);
+        server.stop().await.expect("stops");
+    }
+}

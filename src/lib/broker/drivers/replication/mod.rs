@@ -1,0 +1,49 @@
+//! The replication driver: one fetcher per leader that this node follows, and one task that sends ISR changes to the controller. The
+//! rules are in [`crate::replica`].
+
+mod fetcher;
+mod isr;
+mod session;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use crate::broker::runtime::supervisor::joined;
+use crate::broker::state::metadata::Metadata;
+use crate::broker::state::peers::Peers;
+use crate::broker::storage::flushes::Flushes;
+use crate::broker::storage::partitions::Partitions;
+use crate::types::SystemClock;
+
+use super::quorum::ControllerClient;
+use fetcher::Fetcher;
+
+/// The handles that the replication tasks share.
+pub struct Replicator {
+    pub clock: SystemClock,
+    pub metadata: Metadata,
+    pub controller: ControllerClient,
+    pub peers: Arc<Peers>,
+    pub partitions: Partitions,
+    pub flushes: Flushes,
+}
+
+impl Replicator {
+    /// Replicates until dropped.
+    pub async fn run(self: Arc<Self>) {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&self).maintain_isrs());
+        let (leaders, mut known) = (&self.partitions.replication().leaders, BTreeSet::new());
+        loop {
+            for (leader, inbox) in leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader)) {
+                tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run());
+            }
+            tokio::select! {
+                () = leaders.more.notified() => (),
+                Some(ended) = tasks.join_next() => joined(ended).unwrap_or_default(),
+            }
+        }
+    }
+}

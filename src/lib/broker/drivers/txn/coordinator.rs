@@ -1,0 +1,176 @@
+//! What a transaction coordinator does with a request: the core's steps, the appends that they ask for, in that order, and the markers that
+//! follow. Must never know what a request means.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Waker};
+
+use tokio::sync::oneshot;
+
+use crate::broker::drivers::coordinators::{
+    Coordinator, CoordinatorRuntime, CoordinatorService, Coordinators, NotStored, OwnLog, State, Stored, batch_of, each_record,
+};
+use crate::broker::error::Unavailable;
+use crate::broker::storage::TRANSACTIONS_TOPIC;
+use crate::broker::storage::partition::Written;
+use crate::broker::telemetry::incidents::Incident;
+use crate::txn::layout::{decode, encode};
+use crate::txn::{AppendFailure, AppendId, Ask, Effect, Event, Marking, Record, Reply, Ticket, Transactions};
+use crate::types::{Clock as _, Tick, TransactionalId};
+
+use super::{TxnService, now, rules, send_markers};
+
+/// A request that was put.
+pub(super) enum Asked {
+    /// It is answered.
+    Done(Reply),
+    /// The answer comes from somebody else's step.
+    Later(oneshot::Receiver<Reply>),
+}
+
+impl Asked {
+    /// Waits for the answer.
+    pub(super) async fn reply(self) -> Result<Reply, Unavailable> {
+        match self {
+            Asked::Done(reply) => Ok(reply),
+            // A coordinator that goes away takes its waiting requests with it: their clients look for the next one.
+            Asked::Later(receiver) => receiver.await.map_err(|_| Unavailable::NotCoordinator),
+        }
+    }
+}
+
+impl CoordinatorService for TxnService {
+    const TOPIC: &'static str = TRANSACTIONS_TOPIC;
+    type Core = Transactions;
+    type Reply = Reply;
+    /// The transactions whose end was decided and not carried out.
+    type Rest = Vec<Marking>;
+
+    fn runtime(&self) -> &CoordinatorRuntime {
+        &self.runtime
+    }
+
+    fn coordinators(&self) -> &Coordinators<TxnService> {
+        &self.transactions.coordinators
+    }
+
+    fn load(&self, log: &OwnLog) -> Option<(Transactions, Vec<Marking>)> {
+        let mut transactions = Transactions::new(Arc::new(rules(&self.runtime.metadata.config())));
+        log.replay(&self.runtime, |batch| {
+            each_record(batch, |key, value| {
+                // One record that makes no sense must not take all transactions with it.
+                if let Ok(Some(record)) = decode(key, value) {
+                    transactions.replay(record);
+                }
+            })
+        })?;
+        let mut effects = Vec::new();
+        transactions.replayed(&mut effects);
+        let marking = effects.into_iter().map(|effect| match effect {
+            Effect::Mark(marking) => marking,
+            Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => unreachable!("nobody has asked for anything yet"),
+        });
+        Some((transactions, marking.collect()))
+    }
+
+    fn go_on(coordinator: &Arc<Coordinator<TxnService>>, service: &Arc<TxnService>, rest: Vec<Marking>) {
+        coordinator.mark(service, rest);
+    }
+
+    fn next_deadline(core: &Transactions) -> Option<Tick> {
+        core.next_deadline()
+    }
+}
+
+impl Coordinator<TxnService> {
+    /// Puts a request to a coordinator that has loaded.
+    pub(super) fn ask(self: &Arc<Self>, service: &Arc<TxnService>, id: TransactionalId, ask: Ask) -> Result<Asked, Unavailable> {
+        let (asked, marking) = {
+            let mut state = self.lock()?;
+            let ticket = state.ticket();
+            let (reply, marking) = self.steps(service, &mut state, Event::Ask(ticket, id, ask), Some(ticket));
+            (reply.map_or_else(|| Asked::Later(state.wait(ticket)), Asked::Done), marking)
+        };
+        self.mark(service, marking);
+        Ok(asked)
+    }
+
+    /// Takes in what nobody waits for.
+    pub(super) fn drive(self: &Arc<Self>, service: &Arc<TxnService>, event: Event) {
+        let marking = match self.lock() {
+            Ok(mut state) => self.steps(service, &mut state, event, None).1,
+            Err(_) => Vec::new(),
+        };
+        self.mark(service, marking);
+    }
+
+    /// Begins to tell the partitions of these transactions how they ended. What is led here and committed at once is done when this returns:
+    /// on a node alone a transaction ends without a change of tasks. Called without the lock.
+    fn mark(self: &Arc<Self>, service: &Arc<TxnService>, marking: Vec<Marking>) {
+        for marking in marking {
+            let mut work: Pin<Box<dyn Future<Output = ()> + Send>> =
+                Box::pin(send_markers::write(self.clone(), Arc::downgrade(service), marking));
+            if work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+                service.runtime.tasks.spawn(work);
+            }
+        }
+    }
+
+    /// One event and what follows from it at once. Returns the reply to `asker`, if it has come, and which transactions have to be marked.
+    fn steps(
+        self: &Arc<Self>,
+        service: &Arc<TxnService>,
+        state: &mut State<TxnService>,
+        event: Event,
+        asker: Option<Ticket>,
+    ) -> (Option<Reply>, Vec<Marking>) {
+        let (mut events, mut effects, mut answer, mut marking) = (VecDeque::from([event]), Vec::new(), None, Vec::new());
+        while let Some(event) = events.pop_front() {
+            state.core.step(now(service), event, &mut effects);
+            for effect in effects.drain(..) {
+                match effect {
+                    Effect::Append(append, records) => events.extend(self.append(service, append, &records)),
+                    Effect::Reply(ticket, reply) if Some(ticket) == asker => answer = Some(reply),
+                    Effect::Reply(ticket, reply) => state.reply(ticket, reply),
+                    Effect::Mark(one) => marking.push(one),
+                    Effect::TimedOut(id, timeout_ms) => {
+                        service.runtime.partitions.notices().log_incident(&Incident::TimedOut { id, timeout_ms })
+                    }
+                }
+            }
+        }
+        service.coordinators().show(state.core.next_deadline());
+        (answer, marking)
+    }
+
+    /// Appends while the lock is held, so that the log has the order of the steps. Says what became of it, if that is known at once.
+    fn append(self: &Arc<Self>, service: &Arc<TxnService>, append: AppendId, records: &[Record]) -> Option<Event> {
+        let Some(batch) = batch_of(records.iter().map(encode), service.runtime.clock.wall(), None) else {
+            return Some(Event::Refused(append, AppendFailure::TooLarge));
+        };
+        match self.log.append(&service.runtime, &batch) {
+            Ok(Stored::Committed) => Some(Event::Committed(append)),
+            Ok(Stored::Waits(written)) => {
+                service.runtime.tasks.spawn(self.clone().finish(service.clone(), append, written));
+                None
+            }
+            Err(error) => Some(Event::Refused(append, failure((&error).into()))),
+        }
+    }
+
+    async fn finish(self: Arc<Self>, service: Arc<TxnService>, append: AppendId, written: Written) {
+        let is_committed =
+            self.log.committed_at_last(&service.runtime, written, |why| self.drive(&service, Event::Late(append, failure(why)))).await;
+        self.drive(&service, if is_committed { Event::Committed(append) } else { Event::Refused(append, AppendFailure::NotLeader) });
+    }
+}
+
+fn failure(why: NotStored) -> AppendFailure {
+    match why {
+        NotStored::NotLeader => AppendFailure::NotLeader,
+        NotStored::NotReplicated => AppendFailure::NotReplicated,
+        NotStored::Storage => AppendFailure::Storage,
+    }
+}

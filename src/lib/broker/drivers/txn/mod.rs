@@ -1,0 +1,130 @@
+//! The driver of the transaction coordinators. Executes what the core of `txn/` asks for; must never decide what a producer may do.
+//! Markers are written without a coordinator's lock.
+
+mod add_partitions;
+mod coordinator;
+mod gathered;
+mod send_markers;
+mod verify;
+mod write_markers;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::broker::error::Unavailable;
+use crate::broker::state::peers::Peers;
+use crate::broker::storage::TRANSACTIONS_TOPIC;
+use crate::client::peer::Lane;
+use crate::config::BrokerConfig;
+use crate::txn::{Ask, Event, Now, Reply, Transactions, TxnRules};
+use crate::types::{BrokerId, Clock as _, Tick, TransactionalId};
+use crate::wire::api::Request;
+use crate::wire::api::k24_add_partitions_to_txn::{RequestTransaction, ResponseResultsByTransaction};
+use crate::wire::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
+
+use super::coordinators::{CoordinatorRuntime, Coordinators};
+use super::groups::GroupService;
+use gathered::Gathered;
+
+pub use add_partitions::{InTxn, partitions_of, producer_of};
+pub use verify::unverified;
+
+/// How long another node may take to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
+
+/// The transaction coordinators of one node, and what it tells and asks other nodes.
+#[derive(Clone, Default)]
+pub struct TxnCoordinators {
+    pub(crate) coordinators: Arc<Coordinators<TxnService>>,
+    /// Markers for partitions that other nodes lead.
+    markers: Arc<Gathered<RequestMarker, Option<ResponseMarker>>>,
+    /// Partitions that are led here, of transactions that other nodes coordinate.
+    joining: Arc<Gathered<RequestTransaction, Option<ResponseResultsByTransaction>>>,
+}
+
+/// Routes requests to the transaction coordinators of this node, runs their timers, and sends and writes transaction markers.
+pub struct TxnService {
+    pub runtime: CoordinatorRuntime,
+    pub peers: Arc<Peers>,
+    pub group_service: Arc<GroupService>,
+    pub transactions: TxnCoordinators,
+}
+
+impl TxnService {
+    /// Puts a request about a transactional id to its coordinator, if that is here, and waits for the reply.
+    pub async fn ask_transaction(self: &Arc<Self>, id: &TransactionalId, ask: Ask) -> Result<Reply, Unavailable> {
+        let coordinator = self.transactions.coordinators.of_key(self, id)?;
+        coordinator.loaded().await?;
+        coordinator.ask(self, id.clone(), ask)?.reply().await
+    }
+
+    /// Looks at the transactional ids of the coordinator that has `id`, if that is here.
+    pub async fn read_transaction<R>(self: &Arc<Self>, id: &str, read: impl FnOnce(&Transactions) -> R) -> Result<R, Unavailable> {
+        let coordinator = self.transactions.coordinators.of_key(self, id)?;
+        coordinator.loaded().await?;
+        Ok(read(&coordinator.lock()?.core))
+    }
+
+    /// Looks at all transactional ids that this node coordinates, partition by partition.
+    pub async fn read_transactions(self: &Arc<Self>, mut read: impl FnMut(&Transactions)) -> Result<(), Unavailable> {
+        for coordinator in self.transactions.coordinators.here(self) {
+            coordinator.read(&mut read).await?;
+        }
+        Ok(())
+    }
+
+    /// Asks another node about what it leads. `None` without an answer in time, and as soon as that node is fenced: others lead by then.
+    async fn ask_leader<R: Request>(&self, to: BrokerId, lane: Lane, version: i16, request: &R) -> Option<R::Response> {
+        let mut seen = self.runtime.metadata.watch();
+        tokio::select! {
+            answer = tokio::time::timeout(ANSWER_MAX, self.peers.call(to, lane, version, request)) => answer.ok()?.ok(),
+            _ = seen.wait_for(|seen| seen.image.broker(to).is_none_or(|broker| broker.fenced)) => None,
+        }
+    }
+
+    /// The node that coordinates a transactional id, as far as this one knows.
+    fn transaction_leader(&self, id: &str) -> Option<BrokerId> {
+        self.runtime.metadata.leader_of_key(TRANSACTIONS_TOPIC, id)
+    }
+
+    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that prepared transactions complete even if no
+    /// request arrives.
+    pub async fn run(self: Arc<Self>) {
+        let coordinators = &self.transactions.coordinators;
+        coordinators.here(&self);
+        let later = |every: u64| self.runtime.clock.tick().plus_ms(every.max(1));
+        let mut look_for_overdue = later(self.runtime.metadata.config().transaction_abort_check_ms);
+        let mut look_for_unused = later(self.runtime.metadata.config().transactional_id_check_ms);
+        loop {
+            coordinators.rest(&self, look_for_overdue.min(look_for_unused)).await;
+            let tick = self.runtime.clock.tick();
+            let due = |at: Tick, event: Event| (at <= tick).then_some(event);
+            let looks = [due(look_for_overdue, Event::AbortOverdue), due(look_for_unused, Event::ForgetUnused)];
+            for coordinator in coordinators.all() {
+                if coordinator.next_deadline().is_some_and(|at| at <= tick) {
+                    coordinator.drive(&self, Event::TimePassed);
+                }
+                looks.iter().flatten().for_each(|look| coordinator.drive(&self, look.clone()));
+            }
+            if look_for_overdue <= tick {
+                look_for_overdue = later(self.runtime.metadata.config().transaction_abort_check_ms);
+            }
+            if look_for_unused <= tick {
+                look_for_unused = later(self.runtime.metadata.config().transactional_id_check_ms);
+            }
+        }
+    }
+}
+
+fn now(service: &TxnService) -> Now {
+    Now { tick: service.runtime.clock.tick(), wall: service.runtime.clock.wall() }
+}
+
+/// What an operator has set for transactions.
+fn rules(config: &BrokerConfig) -> TxnRules {
+    TxnRules {
+        timeout_ms_max: config.transaction_timeout_ms_max,
+        id_expiration_ms: config.transactional_id_expiration_ms,
+        ..TxnRules::default()
+    }
+}

@@ -1,0 +1,706 @@
+//! One connection, a client's or another node's: frames in, answers out in the order of the requests.
+//! Owns the read buffer and the outbox; must never know what a request asks.
+//!
+//! Requests are served one after another, as Kafka serves them; all that lie in the buffer are served before the answers are sent,
+//! so many small requests cost one read and one write together. A request that has to wait first lets the earlier answers go.
+//! Produce requests that lie there one behind the other are written together. Where only the answer waits, for replicas or the disk, and
+//! the records are in the log, the next Produce is begun meanwhile: what a client sends one behind the other is replicated together.
+
+mod line;
+pub(crate) mod login;
+mod outbox;
+mod presence;
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::broker::api::buffer::ResponseBuffer;
+use crate::broker::api::coalescer::{Unwritten, WriteCoalescer};
+use crate::broker::api::context::Context;
+use crate::broker::api::dispatch;
+use crate::broker::api::node::Node;
+use crate::broker::api::reply::{Close, PendingResponse, Reply, close_connection};
+use crate::broker::runtime::SHARE_THREAD_AFTER;
+use crate::broker::state::listener::Listener;
+use crate::broker::state::request_memory::Share;
+use crate::broker::telemetry::notices::CloseReason;
+use crate::client::peer::Gate;
+use crate::types::{BrokerId, limits};
+
+use line::Line;
+use outbox::{Outbox, Sent};
+use presence::{Absent, Presence};
+
+/// The least room that a read gets.
+const READ_BYTES_MIN: usize = 8 << 10;
+/// Room that reads of small frames grow to while they fill it.
+const READ_BYTES_MAX: usize = 256 << 10;
+/// A frame of this size is read to its end and no further, so that the buffer is empty after it and nothing has to be moved.
+const LARGE_FRAME_BYTES: usize = 64 << 10;
+/// How much of a large frame gets its memory before any of it has come.
+const LARGE_FRAME_TRUSTED_BYTES: usize = 2 << 20;
+/// Answers that wait are sent when there are so many bytes of them.
+const OUT_BYTES_MAX: usize = 256 << 10;
+/// Answers that may wait at a time while further requests are begun.
+const WAITING_MAX: usize = 128;
+/// A connection silent for so long gives back its buffers.
+const RELEASE_AFTER: Duration = Duration::from_secs(1);
+/// One that is silent for so long amid a request is closed, where others wait for the memory of that.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a client may take to agree on TLS.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// Serves one client until either side ends it.
+pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStream>, peer: SocketAddr, local_addr: SocketAddr) {
+    let settings = node.settings();
+    let limits = Limits {
+        frame_bytes_max: settings.socket_request_bytes_max,
+        idle_max: settings.connections_idle_ms_max.map(Duration::from_millis),
+    };
+    drop(settings);
+    let mut cx = Context::of_client(node, listener, peer.ip(), local_addr);
+    let mut line = match &cx.listener.tls {
+        None => Line::plain(stream),
+        Some(tls) => {
+            let notices = cx.node.partitions.notices();
+            let handshake = Line::secure(stream, tls.config(notices), notices);
+            let Ok(Ok(line)) = tokio::time::timeout(HANDSHAKE_MAX, handshake).await else { return };
+            if let Some(certificate) = line.certificate() {
+                let Some(user) = tls.user_of(certificate) else { return cx.node.partitions.notices().log_closed(CloseReason::NoUser) };
+                cx.user = user.into();
+            }
+            cx.local_name = line.asked_for().map(Into::into);
+            line
+        }
+    };
+    if !cx.listener.sasl.is_empty() {
+        let Some(entered) = login::admit(cx, &mut line).await else { return };
+        cx = entered;
+    }
+    run(cx, line, Way::Client, limits).await;
+}
+
+/// Who has proven itself on the internal listener.
+pub enum Caller {
+    /// Another node, and the way to it.
+    Node(BrokerId, Gate),
+    /// Somebody else who knows the cluster's secret.
+    Operator,
+}
+
+/// Serves one connection of the internal listener until either side ends it.
+pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, caller: Caller) {
+    let (Ok(peer), Ok(local_addr)) = (stream.peer_addr(), stream.local_addr()) else { return };
+    let (peer_id, gate) = match caller {
+        Caller::Node(id, gate) => (Some(id), gate),
+        Caller::Operator => (None, Gate::open()),
+    };
+    let Some(first) = node.listeners.first().cloned() else { return };
+    let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, first, peer.ip(), local_addr) };
+    run(cx, Line::plain(stream), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }).await;
+}
+
+async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
+    let mut connection = Connection {
+        login_ends: login::runs_out_at(&cx).filter(|_| matches!(way, Way::Client)),
+        cx: Arc::new(cx),
+        line,
+        way,
+        inbox: BytesMut::new(),
+        read_bytes: READ_BYTES_MIN,
+        share: None,
+        outbox: Outbox::default(),
+        waiting: VecDeque::new(),
+        unasked: 0,
+        coalescer: WriteCoalescer::default(),
+        active: Instant::now(),
+        frame_bytes_max: limits.frame_bytes_max,
+        presence: Presence::new(limits.idle_max),
+    };
+    // A closed or broken connection has nobody left to tell.
+    let _ = connection.run().await;
+}
+
+/// What a connection may take.
+struct Limits {
+    /// The largest frame: `socket.request.max.bytes` for clients.
+    frame_bytes_max: usize,
+    /// `connections.max.idle.ms` for clients; nodes may be silent.
+    idle_max: Option<Duration>,
+}
+
+/// Which faults hold for a connection.
+enum Way {
+    /// Those of clients.
+    Client,
+    /// Those of another node.
+    Inside(Gate),
+}
+
+struct Connection {
+    cx: Arc<Context>,
+    line: Line,
+    way: Way,
+    /// From when on the client gets nothing more, unless it logs in again.
+    login_ends: Option<Instant>,
+    inbox: BytesMut,
+    read_bytes: usize,
+    /// What the frame that begins the inbox has of the node's memory for requests.
+    share: Option<Share>,
+    outbox: Outbox,
+    /// Answers that come after those of the outbox, in order. The first one waits.
+    waiting: VecDeque<Slot>,
+    /// How many there are from the first one on that was never looked at: what it waits for is not written yet.
+    unasked: usize,
+    /// Produce requests that are written together.
+    coalescer: WriteCoalescer,
+    /// When bytes last came or went.
+    active: Instant,
+    frame_bytes_max: usize,
+    presence: Presence,
+}
+
+/// An answer whose turn has not come.
+enum Slot {
+    /// It is there, those before it are not.
+    Ready(ResponseBuffer),
+    /// It is waited for.
+    Waits(PendingResponse),
+}
+
+/// Why a connection ends.
+enum End {
+    /// The client is gone, or silent for too long.
+    Gone,
+    /// What it sent cannot be answered.
+    Refused,
+    /// The socket failed, or the disk did: what waits to be sent is not sent.
+    Broken,
+}
+
+impl From<io::Error> for End {
+    fn from(_: io::Error) -> Self {
+        End::Broken
+    }
+}
+
+impl From<Close> for End {
+    fn from(_: Close) -> Self {
+        End::Refused
+    }
+}
+
+impl From<Absent> for End {
+    fn from(_: Absent) -> Self {
+        End::Gone
+    }
+}
+
+/// How a Produce request begins: with the number of its key.
+const PRODUCE: [u8; 2] = [0, 0];
+/// How a login does.
+const SASL_HANDSHAKE: [u8; 2] = [0, 17];
+
+/// The outcome, where it is there at once.
+async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
+    poll_fn(|task| match Pin::new(&mut work).poll(task) {
+        Poll::Ready(done) => Poll::Ready(Some(done)),
+        Poll::Pending => Poll::Ready(None),
+    })
+    .await
+}
+
+impl Connection {
+    async fn run(&mut self) -> Result<(), End> {
+        loop {
+            let mut now = self.active;
+            while let Some(frame) = self.next_frame().transpose() {
+                let answered = match frame {
+                    Ok(frame) => self.answer(frame, now).await,
+                    Err(end) => self.answer_all_but(0).await.and(Err(end)),
+                };
+                if let Err(end) = answered {
+                    if matches!(end, End::Refused) {
+                        // What was asked before the bad request is still answered.
+                        self.flush().await?;
+                    }
+                    return Err(end);
+                }
+                self.keep_pause().await?;
+                if OUT_BYTES_MAX < self.outbox.waiting() {
+                    self.flush().await?;
+                }
+                now = self.share_thread().await?;
+            }
+            self.flush().await?;
+            self.take_share().await?;
+            match self.waiting.is_empty() {
+                true => self.read().await?,
+                false => self.read_or_answer().await?,
+            }
+            self.keep_pause().await?;
+        }
+    }
+
+    /// Where memory for requests is limited, waits until there is some for a client's frame that has begun to arrive and is larger than any read
+    /// of small ones. Those are never held back: heartbeats and commits go on.
+    async fn take_share(&mut self) -> Result<(), End> {
+        let (Way::Client, Some(memory), None) = (&self.way, &self.cx.node.request_memory, &self.share) else { return Ok(()) };
+        let Some(length) = self.frame_length()?.filter(|length| READ_BYTES_MAX < *length) else { return Ok(()) };
+        let memory = Arc::clone(memory);
+        self.share = poll_once(pin!(Arc::clone(&memory).take(length))).await;
+        if self.share.is_none() {
+            // What was asked before does not wait with it.
+            self.answer_all_but(0).await?;
+            self.flush().await?;
+            self.share = Some(self.hold_back(memory.take(length)).await?);
+        }
+        Ok(())
+    }
+
+    /// Reads nothing of the client meanwhile. One that wants no answers leaves when it has sent its last records, and those are still to be read.
+    async fn hold_back<T>(&mut self, until: impl Future<Output = T>) -> Result<T, Absent> {
+        match self.coalescer.is_unanswered {
+            true => tokio::time::timeout(self.presence.idle_max, until).await.map_err(|_| Absent),
+            false => self.presence.wait_for(self.line.socket(), until).await,
+        }
+    }
+
+    /// The socket of a client that is quicker than this node is never empty, so nothing that is awaited here would ever let others run.
+    /// Gives the time, which each request costs one look at.
+    async fn share_thread(&mut self) -> Result<Instant, End> {
+        let now = Instant::now();
+        if now < self.presence.waited + SHARE_THREAD_AFTER {
+            return Ok(now);
+        }
+        self.flush().await?;
+        tokio::task::yield_now().await;
+        self.presence.waited = Instant::now();
+        Ok(self.presence.waited)
+    }
+
+    /// Where the client was told to pause, nothing more is read of it until that is over (KIP-219). What it asked before is answered first.
+    async fn keep_pause(&mut self) -> Result<(), End> {
+        // Others wait for the memory of a frame that is half read: the pause comes after that one.
+        let ms = if self.share.is_some() { 0 } else { self.outbox.take_throttle_ms() };
+        if ms == 0 {
+            return Ok(());
+        }
+        self.coalescer.more = false;
+        self.write_coalesced().await?;
+        self.answer_all_but(0).await?;
+        self.flush().await?;
+        self.hold_back(tokio::time::sleep(Duration::from_millis(ms.into()))).await?;
+        self.active = Instant::now();
+        Ok(())
+    }
+
+    /// Sends what waits, unless a fault holds it back.
+    async fn flush(&mut self) -> Result<(), End> {
+        self.coalescer.end().map_err(|Unwritten| End::Broken)?;
+        if self.outbox.waiting() == 0 {
+            return Ok(());
+        }
+        self.pass().await;
+        if let (Way::Client, Some(meter)) = (&self.way, &self.cx.node.meter) {
+            meter.sent(self.outbox.waiting());
+        }
+        if let Way::Inside(gate) = &self.way
+            && !gate.delay().is_zero()
+        {
+            tokio::time::sleep(gate.delay()).await;
+        }
+        loop {
+            match self.line.send(&mut self.outbox) {
+                Ok(Sent::All) => break,
+                Ok(Sent::Full) => self.presence.wait_for(self.line.socket(), self.line.socket().writable()).await??,
+                Ok(Sent::OnDisk(region)) => outbox::load(region).await,
+                Err(error) => {
+                    if let Some(records) = self.outbox.region() {
+                        self.cx.node.partitions.faults().unsent(records, error);
+                    }
+                    return Err(End::Broken);
+                }
+            }
+        }
+        self.active = Instant::now();
+        Ok(())
+    }
+
+    /// The same while work goes on; gives its outcome if that comes first. It may hold what others wait for, a link to another node or a thread,
+    /// and a client that does not read must not keep it from giving that back.
+    async fn flush_beside(&mut self, work: &mut PendingResponse) -> Result<Option<Result<ResponseBuffer, Close>>, End> {
+        let mut flush = pin!(self.flush());
+        tokio::select! {
+            biased;
+            flushed = &mut flush => flushed.map(|()| None),
+            done = work => flush.await.map(|()| Some(done)),
+        }
+    }
+
+    /// Waits while a fault cuts the connection off.
+    async fn pass(&mut self) {
+        match &mut self.way {
+            Way::Client => self.cx.node.peers.faults().pass_clients().await,
+            Way::Inside(gate) => gate.pass().await,
+        }
+    }
+
+    /// The next whole frame in the buffer, without its length.
+    fn next_frame(&mut self) -> Result<Option<Bytes>, End> {
+        let Some(length) = self.frame_length()? else { return Ok(None) };
+        if self.inbox.len() < 4 + length {
+            return Ok(None);
+        }
+        self.inbox.advance(4);
+        let frame = self.inbox.split_to(length).freeze();
+        if self.share.take().is_some() {
+            // Its memory goes with the frame: kept for the next one, it would count nowhere.
+            self.inbox = BytesMut::from(self.inbox.as_ref());
+        }
+        Ok(Some(frame))
+    }
+
+    /// The length of the frame that begins the buffer, when it is known.
+    fn frame_length(&self) -> Result<Option<usize>, End> {
+        let Some(prefix) = self.inbox.first_chunk::<4>() else { return Ok(None) };
+        match usize::try_from(i32::from_be_bytes(*prefix)) {
+            Ok(length) if length <= self.frame_bytes_max => Ok(Some(length)),
+            Ok(_) | Err(_) => {
+                self.cx.node.partitions.notices().log_closed(line::overlong(*prefix));
+                Err(End::Refused)
+            }
+        }
+    }
+
+    /// Serves one request. Where it has to wait, answers to earlier requests go out first.
+    async fn answer(&mut self, frame: Bytes, now: Instant) -> Result<(), End> {
+        if self.login_ends.is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || ends <= Instant::now()) {
+            // Few connections ever get here: the others shall not hold room for it.
+            return Box::pin(self.renew_login(frame)).await;
+        }
+        let is_produce = frame.starts_with(&PRODUCE);
+        let waiting_max = if is_produce { WAITING_MAX - 1 } else { 0 };
+        let has_to_wait = waiting_max < self.waiting.len();
+        self.answer_all_but(waiting_max).await?;
+        let now = if has_to_wait { Instant::now() } else { now };
+        if matches!(self.way, Way::Client) && self.cx.node.quorum.standstill.is_unsure(now) {
+            self.let_go().await?;
+            self.cx.node.quorum.standstill.caught_up(now).await;
+        }
+        self.coalescer.more = is_produce && self.produce_follows();
+        if !self.waiting.is_empty() {
+            return self.answer_later(frame).await;
+        }
+        let mut reply = dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.coalescer)?;
+        loop {
+            match reply {
+                Reply::Done => return self.write_coalesced().await,
+                Reply::Pending(mut work) => {
+                    let done = match poll_once(&mut work).await {
+                        None => self.flush_beside(&mut work).await?,
+                        done => done,
+                    };
+                    let answers = match done {
+                        Some(answers) => answers?,
+                        None => self.presence.wait_for(self.line.socket(), work).await??,
+                    };
+                    self.outbox.append(answers);
+                    return Ok(());
+                }
+                Reply::Pipelined(work) => return self.enqueue(work).await,
+                Reply::Suspended(work) => {
+                    self.let_go().await?;
+                    reply = work.await(self.outbox.answers(), &mut self.coalescer)?;
+                }
+            }
+        }
+    }
+
+    /// Answers what was asked before; then the client logs in again, or is sent away.
+    async fn renew_login(&mut self, frame: Bytes) -> Result<(), End> {
+        self.let_go().await?;
+        self.answer_all_but(0).await?;
+        if !frame.starts_with(&SASL_HANDSHAKE) {
+            return Err(close_connection(&self.cx, CloseReason::LoginOver).into());
+        }
+        self.flush().await?;
+        login::renew(&self.cx, &mut self.line, &mut self.inbox, frame).await?;
+        self.login_ends = login::runs_out_at(&self.cx);
+        Ok(())
+    }
+
+    /// Serves one request while the answers to others wait.
+    async fn answer_later(&mut self, frame: Bytes) -> Result<(), End> {
+        let mut answers = ResponseBuffer::default();
+        let mut reply = dispatch::begin(&mut self.cx, frame, &mut answers, &mut self.coalescer);
+        loop {
+            match reply {
+                Ok(Reply::Done) => {
+                    if answers.is_empty() {
+                        self.outbox.answers().throttle(answers.throttle_ms());
+                    } else {
+                        self.waiting.push_back(Slot::Ready(answers));
+                        self.unasked += usize::from(0 < self.unasked);
+                    }
+                    return self.write_coalesced().await;
+                }
+                Ok(Reply::Pipelined(work)) => return self.enqueue(work).await,
+                Ok(Reply::Pending(work)) => {
+                    // It has not done what it is to do: those behind it must not overtake it.
+                    self.coalescer.more = false;
+                    self.enqueue(work).await?;
+                    return self.answer_all_but(0).await;
+                }
+                Ok(Reply::Suspended(work)) => {
+                    self.let_go().await?;
+                    let is_done = Notify::new();
+                    // The work is looked at all the while, also when a client reads slowly: others may stand in line behind it.
+                    let work = async {
+                        let resume = work.await;
+                        is_done.notify_one();
+                        resume
+                    };
+                    let (resume, answered) = tokio::join!(work, self.answer_until(&is_done));
+                    reply = resume(&mut answers, &mut self.coalescer);
+                    answered?;
+                }
+                Err(close) => {
+                    // What was asked before the bad request is still answered.
+                    self.answer_all_but(0).await?;
+                    return Err(close.into());
+                }
+            }
+        }
+    }
+
+    /// Before a request takes long: those before it are written, and answered as far as they can be.
+    async fn let_go(&mut self) -> Result<(), End> {
+        self.coalescer.more = false;
+        self.write_coalesced().await?;
+        self.flush().await
+    }
+
+    /// Whether the next frame in the buffer is a Produce, and whole.
+    fn produce_follows(&self) -> bool {
+        let whole = matches!(self.frame_length(), Ok(Some(length)) if 4 + length <= self.inbox.len());
+        whole && self.inbox.get(4..).is_some_and(|frame| frame.starts_with(&PRODUCE))
+    }
+
+    /// Lines up an answer that may have to wait.
+    async fn enqueue(&mut self, work: PendingResponse) -> Result<(), End> {
+        self.waiting.push_back(Slot::Waits(work));
+        self.unasked += 1;
+        self.write_coalesced().await
+    }
+
+    /// After the last of the requests that are written together: writes them, and sets those under way whose answers wait.
+    async fn write_coalesced(&mut self) -> Result<(), End> {
+        if self.coalescer.more {
+            return Ok(());
+        }
+        self.coalescer.end().map_err(|Unwritten| End::Broken)?;
+        let first = self.waiting.len().saturating_sub(std::mem::take(&mut self.unasked));
+        for slot in self.waiting.iter_mut().skip(first) {
+            // From its first poll on it is under way, whether or not somebody looks.
+            if let Slot::Waits(work) = slot
+                && let Some(answers) = poll_once(work).await
+            {
+                *slot = Slot::Ready(answers?);
+            }
+        }
+        self.take_ready().await
+    }
+
+    /// Waits for answers that wait until no more than `left` do; others leave meanwhile.
+    async fn answer_all_but(&mut self, left: usize) -> Result<(), End> {
+        self.take_ready().await?;
+        while left < self.waiting.len() {
+            self.flush().await?;
+            if let Some(Slot::Waits(work)) = self.waiting.front_mut() {
+                let answers = self.presence.wait_for(self.line.socket(), work).await??;
+                self.waiting.pop_front();
+                self.outbox.append(answers);
+            }
+            self.take_ready().await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the answers that wait as they come, until none does or `stop` is notified. The first of them is one that is not there yet.
+    async fn answer_until(&mut self, stop: &Notify) -> Result<(), End> {
+        while let Some(Slot::Waits(work)) = self.waiting.front_mut() {
+            let answers = tokio::select! {
+                answers = work => answers?,
+                () = stop.notified() => break,
+            };
+            self.waiting.pop_front();
+            self.outbox.append(answers);
+            self.take_ready().await?;
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Moves the answers whose turn it is, as far as they are there, to the outbox.
+    async fn take_ready(&mut self) -> Result<(), End> {
+        while let Some(slot) = self.waiting.front_mut() {
+            let answers = match slot {
+                Slot::Ready(answers) => std::mem::take(answers),
+                Slot::Waits(work) => match poll_once(work).await {
+                    Some(answers) => answers?,
+                    None => return Ok(()),
+                },
+            };
+            self.waiting.pop_front();
+            self.outbox.append(answers);
+        }
+        Ok(())
+    }
+
+    /// Waits for the answer whose turn it is or for more from the client, whichever is first.
+    async fn read_or_answer(&mut self) -> Result<(), End> {
+        enum Woken {
+            Answered(Result<ResponseBuffer, Close>),
+            Readable(io::Result<()>),
+        }
+        let (line, waiting) = (&self.line, &mut self.waiting);
+        let reads = waiting.len() < WAITING_MAX;
+        let woken = poll_fn(|task| {
+            let answered = match waiting.front_mut() {
+                Some(Slot::Waits(work)) => work.as_mut().poll(task),
+                Some(Slot::Ready(_)) | None => Poll::Ready(Ok(ResponseBuffer::default())),
+            };
+            match answered {
+                Poll::Ready(answers) => Poll::Ready(Woken::Answered(answers)),
+                Poll::Pending if reads && line.has_more() => Poll::Ready(Woken::Readable(Ok(()))),
+                Poll::Pending if reads => line.socket().poll_read_ready(task).map(Woken::Readable),
+                Poll::Pending => Poll::Pending,
+            }
+        });
+        match self.presence.wait_for(self.line.socket(), woken).await? {
+            Woken::Answered(answers) => {
+                if let Some(Slot::Waits(_)) = self.waiting.pop_front_if(|slot| matches!(slot, Slot::Waits(_))) {
+                    self.outbox.append(answers?);
+                }
+                // One step of the other replicas completes many.
+                self.take_ready().await
+            }
+            Woken::Readable(ready) => {
+                ready?;
+                self.pass().await;
+                match self.read_now() {
+                    // What it asked before it left is done as before; it may still listen.
+                    Err(End::Gone) => {
+                        self.answer_all_but(0).await?;
+                        self.flush().await?;
+                        Err(End::Gone)
+                    }
+                    read => read.map(drop),
+                }
+            }
+        }
+    }
+
+    /// Reads what has come, or waits for it; buffers are given back when nothing comes for a while.
+    async fn read(&mut self) -> Result<(), End> {
+        loop {
+            self.pass().await;
+            if self.read_now()? {
+                return Ok(());
+            }
+            self.wait().await?;
+        }
+    }
+
+    /// Reads what has come; gives whether that was anything.
+    fn read_now(&mut self) -> Result<bool, End> {
+        let (room, exact) = self.read_room()?;
+        // Silence may have taken the buffer away meanwhile.
+        self.inbox.reserve(room);
+        match self.line.receive(&mut self.inbox, if exact { room } else { usize::MAX }) {
+            Ok(0) => Err(End::Gone),
+            Ok(n) => {
+                self.active = Instant::now();
+                // A silence that has taken the buffers has set the timer to when the connection is closed.
+                if self.active + RELEASE_AFTER < self.presence.timer().deadline() {
+                    self.presence.timer().reset(self.active + RELEASE_AFTER);
+                }
+                if !exact && room <= n {
+                    self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
+                }
+                Ok(true)
+            }
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Ok(false),
+            Err(e) => Err(e.into()),
+        }
+    }
+
+    /// How much the next read may take, and whether it must not take more.
+    fn read_room(&self) -> Result<(usize, bool), End> {
+        let missing = self.frame_length()?.map_or(0, |length| (4 + length).saturating_sub(self.inbox.len()));
+        if missing < LARGE_FRAME_BYTES {
+            return Ok((self.read_bytes.max(missing), false));
+        }
+        // Memory follows what has really come, so that a length alone costs nothing.
+        Ok((missing.min(self.inbox.len().max(LARGE_FRAME_TRUSTED_BYTES)), true))
+    }
+
+    /// Waits until the socket can be read.
+    async fn wait(&mut self) -> Result<(), End> {
+        enum Woken {
+            Readable,
+            Silent,
+        }
+        loop {
+            let (stream, mut silence) = (self.line.socket(), self.presence.timer());
+            let woken = poll_fn(|task| {
+                if let Poll::Ready(ready) = stream.poll_read_ready(task) {
+                    return Poll::Ready(ready.map(|()| Woken::Readable));
+                }
+                silence.as_mut().poll(task).map(|()| Ok(Woken::Silent))
+            });
+            match woken.await? {
+                Woken::Readable => {
+                    self.presence.waited = Instant::now();
+                    return Ok(());
+                }
+                Woken::Silent => self.silent()?,
+            }
+        }
+    }
+
+    /// The timer of silence went off: it is set once a second at most, so a busy connection pays nothing for it.
+    fn silent(&mut self) -> Result<(), End> {
+        let quiet = self.active.elapsed();
+        let is_in_the_way = STALLED_AFTER <= quiet && self.share.as_ref().is_some_and(Share::is_wanted);
+        if self.presence.idle_max <= quiet || is_in_the_way {
+            return Err(End::Gone);
+        }
+        let closing = self.active + self.presence.idle_max;
+        let next = if quiet < RELEASE_AFTER {
+            closing.min(self.active + RELEASE_AFTER)
+        } else if self.inbox.is_empty() {
+            self.inbox = BytesMut::new();
+            self.read_bytes = READ_BYTES_MIN;
+            self.outbox.release();
+            closing
+        } else {
+            closing.min(Instant::now() + RELEASE_AFTER)
+        };
+        self.presence.timer().reset(next);
+        Ok(())
+    }
+}

@@ -1,0 +1,207 @@
+//! The line to one client, plain or under TLS: bytes come in, bytes and regions of files go out, and nothing here waits. Must never know what
+//! is said on it.
+
+use std::io::{self, BufRead as _, Read, Write};
+use std::sync::Arc;
+
+use bytes::{BufMut as _, BytesMut};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::{ServerConfig, ServerConnection};
+
+use crate::broker::telemetry::notices::{CloseReason, Notices};
+
+use super::outbox::{Outbox, Sent, Taken};
+
+/// So much is encrypted at a time.
+const SEALED_BYTES: usize = 64 << 10;
+/// How whatever a client says first begins under TLS.
+const HANDSHAKE: u8 = 22;
+
+/// What it means that a frame's length is beyond all limits. TLS begins with its kind of record and its major version.
+pub fn overlong(prefix: [u8; 4]) -> CloseReason {
+    if prefix.starts_with(&[HANDSHAKE, 3]) { CloseReason::Tls } else { CloseReason::TooLong }
+}
+
+/// A client's socket.
+pub struct Line {
+    socket: Arc<TcpStream>,
+    tls: Option<Box<ServerConnection>>,
+    /// Whether something was decrypted that nobody has taken yet.
+    has_more: bool,
+}
+
+/// The socket as TLS wants it.
+struct Raw<'a>(&'a TcpStream);
+
+impl Read for Raw<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.0.try_read(into)
+    }
+}
+
+impl Write for Raw<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.try_write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::WouldBlock
+}
+
+impl Line {
+    /// One that nobody protects.
+    pub fn plain(socket: Arc<TcpStream>) -> Line {
+        Line { socket, tls: None, has_more: false }
+    }
+
+    /// One under TLS, once both sides have agreed on it. Who does not speak TLS is told nothing: it would take what TLS has to say for the
+    /// length of an answer.
+    pub async fn secure(socket: Arc<TcpStream>, config: Arc<ServerConfig>, notices: &Notices) -> io::Result<Line> {
+        let mut first = [0];
+        if socket.peek(&mut first).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if first != [HANDSHAKE] {
+            notices.log_closed(CloseReason::NoTls);
+            // What nobody has read would make the end look like a failure of the network.
+            let _ = socket.try_read(&mut [0; 4096]);
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let mut tls = Box::new(ServerConnection::new(config).map_err(io::Error::other)?);
+        // What is encrypted is sent before there is more of it.
+        tls.set_buffer_limit(None);
+        while tls.is_handshaking() || tls.wants_write() {
+            if tls.wants_write() {
+                match tls.write_tls(&mut Raw(&socket)) {
+                    Err(error) if is_full(&error) => socket.writable().await?,
+                    written => drop(written?),
+                }
+                continue;
+            }
+            match tls.read_tls(&mut Raw(&socket)) {
+                Err(error) if is_full(&error) => socket.readable().await?,
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                read => {
+                    read?;
+                    if let Err(error) = tls.process_new_packets() {
+                        notices.log_closed(CloseReason::Handshake);
+                        // The client is told why.
+                        let _ = tls.write_tls(&mut Raw(&socket));
+                        return Err(io::Error::new(io::ErrorKind::InvalidData, error));
+                    }
+                }
+            }
+        }
+        Ok(Line { socket, tls: Some(tls), has_more: true })
+    }
+
+    /// The socket, for whoever waits for it.
+    pub fn socket(&self) -> &TcpStream {
+        &self.socket
+    }
+
+    /// The certificate that the client has shown.
+    pub fn certificate(&self) -> Option<&[u8]> {
+        Some(self.tls.as_ref()?.peer_certificates()?.first()?.as_ref())
+    }
+
+    /// The name by which the client asked for this node (SNI); addresses are none.
+    pub fn asked_for(&self) -> Option<&str> {
+        self.tls.as_ref()?.server_name()
+    }
+
+    /// Whether there is something to read though the socket may be silent.
+    pub fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    /// Reads what has come, at most `limit` bytes and no more than there is room for. Nothing is the end.
+    pub fn receive(&mut self, into: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        let room = (into.capacity() - into.len()).min(limit);
+        let Some(tls) = &mut self.tls else { return receive_plain(&self.socket, into, room) };
+        let mut received = 0;
+        while received < room {
+            match tls.reader().fill_buf() {
+                // The end was said, or came without a word.
+                Ok([]) => break,
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+                Ok(some) => {
+                    let taken = some.len().min(room - received);
+                    into.put_slice(some.get(..taken).unwrap_or(some));
+                    tls.reader().consume(taken);
+                    received += taken;
+                }
+                Err(error) if is_full(&error) => match tls.read_tls(&mut Raw(&self.socket)) {
+                    // What came before a reset counts, as without TLS; the next read finds the end.
+                    Err(_) if 0 < received => break,
+                    read => {
+                        self.has_more = false;
+                        read?;
+                        tls.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+                    }
+                },
+                Err(error) => return Err(error),
+            }
+        }
+        self.has_more = received == room;
+        Ok(received)
+    }
+
+    /// Sends what can be sent without waiting.
+    pub fn send(&mut self, outbox: &mut Outbox) -> io::Result<Sent> {
+        if self.tls.is_none() {
+            return outbox.send_now(&self.socket);
+        }
+        loop {
+            match self.flush() {
+                Err(error) if is_full(&error) => return Ok(Sent::Full),
+                flushed => flushed?,
+            }
+            let Some(tls) = &mut self.tls else { return Ok(Sent::All) };
+            match outbox.take_copy(SEALED_BYTES)? {
+                Taken::Nothing => return Ok(Sent::All),
+                Taken::Copy(bytes) => tls.writer().write_all(&bytes)?,
+                Taken::OnDisk(region) => return Ok(Sent::OnDisk(region)),
+            }
+        }
+    }
+
+    /// Sends what is encrypted and still here. A full socket is `WouldBlock`.
+    fn flush(&mut self) -> io::Result<()> {
+        let Some(tls) = &mut self.tls else { return Ok(()) };
+        while tls.wants_write() {
+            tls.write_tls(&mut Raw(&self.socket))?;
+        }
+        Ok(())
+    }
+}
+
+/// The end is said, so that nobody takes it for an attack.
+impl Drop for Line {
+    fn drop(&mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.send_close_notify();
+            let _ = self.flush();
+        }
+    }
+}
+
+fn receive_plain(socket: &TcpStream, into: &mut BytesMut, room: usize) -> io::Result<usize> {
+    let mut received = Err(io::ErrorKind::WouldBlock.into());
+    let all = socket.try_io(Interest::READABLE, || {
+        received = socket.try_read_buf(&mut (&mut *into).limit(room));
+        match received {
+            // There is no more: told so, the runtime waits for news, and the next read need not ask the kernel in vain.
+            Ok(bytes_len) if bytes_len < room => Err(io::ErrorKind::WouldBlock.into()),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    });
+    all.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })?;
+    received
+}

@@ -1,0 +1,262 @@
+//! The door of a listener where clients have to log in (`sasl.enabled.mechanisms`): until they have, they may ask for versions and
+//! log in, nothing else. Owns the conversation up to there, and each that renews a login; must never know how a password is proven.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Bytes, BytesMut};
+use tokio::time::Instant;
+
+use crate::access::{Login, LoginStep, SaslMechanism, ScramError};
+use crate::broker::api::coalescer::WriteCoalescer;
+use crate::broker::api::context::Context;
+use crate::broker::api::dispatch;
+use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
+use crate::broker::telemetry::incidents::Incident;
+use crate::broker::telemetry::notices::CloseReason;
+use crate::types::limits;
+use crate::wire::api::ApiKey;
+use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use crate::wire::codec::{Reader, Wire};
+use crate::wire::error::ErrorCode;
+use crate::wire::header::RequestHeader;
+
+use super::line::{Line, overlong};
+use super::outbox::{Outbox, Sent};
+use super::presence::Presence;
+
+/// How long a login may take.
+const LOGIN_MAX: Duration = Duration::from_secs(60);
+/// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
+const FAILED_REST: Duration = Duration::from_millis(100);
+
+/// Lets a client log in; `None` where it does not, and the connection is to end.
+pub async fn admit(cx: Context, line: &mut Line) -> Option<Context> {
+    let user = visit(&cx, line, &mut BytesMut::new(), None).await.ok()?;
+    Some(Context { user: user.into(), ..cx })
+}
+
+/// Lets a client whose login runs out log in again, as the user that it is (KIP-368). `handshake` is its first frame for that, and `inbox`
+/// what has come since.
+pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshake: Bytes) -> Result<(), Close> {
+    visit(cx, line, inbox, Some(handshake)).await.map(drop)
+}
+
+/// When a login runs out that is made now; `None` where logins hold as long as their connections.
+pub fn runs_out_at(cx: &Context) -> Option<Instant> {
+    let lifetime_ms = cx.node.settings().connections_reauth_ms_max.filter(|_| !cx.listener.sasl.is_empty())?;
+    Instant::now().checked_add(Duration::from_millis(lifetime_ms))
+}
+
+async fn visit(cx: &Context, line: &mut Line, inbox: &mut BytesMut, renewal: Option<Bytes>) -> Result<String, Close> {
+    let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
+    let visitor = Visitor { cx, line, inbox, outbox: Outbox::default(), chosen: None, is_known: renewal.is_some() };
+    tokio::time::timeout(LOGIN_MAX, visitor.log_in(renewal)).await.map_err(|_| Close)?
+}
+
+struct Visitor<'a> {
+    cx: Arc<Context>,
+    line: &'a mut Line,
+    inbox: &'a mut BytesMut,
+    outbox: Outbox,
+    chosen: Option<Chosen>,
+    /// Whether it has logged in before over this connection.
+    is_known: bool,
+}
+
+/// How a client logs in.
+struct Chosen {
+    login: Login,
+    mechanism: SaslMechanism,
+    /// Its messages come without a header, as before there was SaslAuthenticate (KIP-152).
+    bare: bool,
+}
+
+impl Visitor<'_> {
+    /// Gives who the client is. `first` is a frame of it that has come already.
+    async fn log_in(mut self, mut first: Option<Bytes>) -> Result<String, Close> {
+        for _ in 0..limits::LOGIN_MESSAGES_MAX {
+            let frame = match first.take() {
+                Some(frame) => frame,
+                None => self.receive().await?,
+            };
+            let user = match self.chosen.take() {
+                Some(chosen) if chosen.bare => self.bare(chosen, &frame).await?,
+                chosen => self.request(chosen, frame).await?,
+            };
+            if let Some(user) = user {
+                return Ok(user);
+            }
+        }
+        Err(close_connection(&self.cx, CloseReason::NoLogin))
+    }
+
+    /// Answers one request; gives who the client is when that is known.
+    async fn request(&mut self, chosen: Option<Chosen>, frame: Bytes) -> Result<Option<String>, Close> {
+        let mut body = Reader::of_client(frame.clone());
+        let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
+        let (api, version) = (ApiKey::try_from(header.key).map_err(|_| Close)?, header.version);
+        let cx = Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) };
+        let request_bytes = frame.len();
+        let responder = || Responder::new(&cx, api, &header, request_bytes);
+        let answers = self.outbox.answers();
+        match (api, chosen) {
+            (ApiKey::ApiVersions, chosen) => {
+                self.chosen = chosen;
+                match dispatch::begin(&mut self.cx, frame, answers, &mut WriteCoalescer::default())? {
+                    Reply::Done => (),
+                    Reply::Pending(work) | Reply::Pipelined(work) => self.outbox.append(work.await?),
+                    Reply::Suspended(_) => return Err(Close),
+                }
+                self.send().await?;
+                Ok(None)
+            }
+            (ApiKey::SaslHandshake, _) => {
+                let encoding = api.checked_version(version).map_err(|_| Close)?;
+                let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
+                let offered = &self.cx.listener.sasl;
+                let mechanism = SaslMechanism::of_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism));
+                let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
+                let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
+                responder().send_unthrottled(&cx, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[], answers);
+                if mechanism.is_none() {
+                    self.tell_failed("the SASL mechanism is not in sasl.enabled.mechanisms".to_owned());
+                }
+                self.send().await?;
+                let mechanism = mechanism.ok_or(Close)?;
+                self.chosen = Some(Chosen { login: Login::begin(mechanism), mechanism, bare: version == 0 });
+                Ok(None)
+            }
+            (ApiKey::SaslAuthenticate, Some(chosen)) => {
+                let encoding = api.checked_version(version).map_err(|_| Close)?;
+                let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
+                let (mechanism, responder) = (chosen.mechanism, responder());
+                let stepped = self.step(chosen, &request.auth_bytes).await.inspect_err(|error| self.tell_refused(error));
+                let failed = stepped.is_err();
+                let (user, response) = match stepped {
+                    Ok((user, auth_bytes)) => {
+                        let lifetime_ms = user.as_ref().and(self.cx.node.settings().connections_reauth_ms_max);
+                        let session_lifetime_ms = lifetime_ms.map_or(0, u64::cast_signed);
+                        (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
+                    }
+                    Err(_) => {
+                        tokio::time::sleep(FAILED_REST).await;
+                        let text = format!(
+                            "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+                            mechanism.name()
+                        );
+                        let error_code = ErrorCode::SaslAuthenticationFailed.code();
+                        (None, SaslAuthenticateResponse { error_code, error_message: Some(text), ..SaslAuthenticateResponse::default() })
+                    }
+                };
+                responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
+                self.send().await?;
+                if failed { Err(Close) } else { Ok(user) }
+            }
+            // Whoever has not logged in gets nothing, and no reason: so does Kafka.
+            (_, _) => Err(close_connection(&self.cx, CloseReason::NoLogin)),
+        }
+    }
+
+    fn tell_refused(&self, error: &ScramError) {
+        match error {
+            ScramError::Password => {
+                self.cx.node.partitions.notices().log_incident(&Incident::WrongPassword { host: self.cx.client_host.clone() })
+            }
+            other => self.tell_failed(other.to_string()),
+        }
+    }
+
+    fn tell_failed(&self, why: String) {
+        self.cx.node.partitions.notices().log_incident(&Incident::NoLogin { host: self.cx.client_host.clone(), why });
+    }
+
+    async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
+        let Ok((user, answer)) = self.step(chosen, message).await.inspect_err(|error| self.tell_refused(error)) else {
+            tokio::time::sleep(FAILED_REST).await;
+            return Err(Close);
+        };
+        self.outbox.answers().put_bare(&answer);
+        self.send().await?;
+        Ok(user)
+    }
+
+    /// Takes the client's next message; gives who it is, once that is known, and what it is told.
+    async fn step(&mut self, chosen: Chosen, message: &[u8]) -> Result<(Option<String>, Bytes), ScramError> {
+        let image = self.cx.node.image();
+        let known = |user: &str, mechanism| image.access().credential(user, mechanism).cloned();
+        match chosen.login.step(message, &nonce(), known)? {
+            LoginStep::Challenge(login, answer) => {
+                self.chosen = Some(Chosen { login, ..chosen });
+                Ok((None, answer.into()))
+            }
+            LoginStep::Proven(user, _) | LoginStep::Claimed(user, _) if self.is_known && *user != *self.cx.user => {
+                Err(ScramError::ForAnother)
+            }
+            LoginStep::Proven(user, answer) => Ok((Some(user), answer.into())),
+            LoginStep::Claimed(user, password) => {
+                if let Some(declared) = &self.cx.listener.declared {
+                    return if declared.has(&user, &password) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) };
+                }
+                // Who has changed the password for one mechanism means it: the one before is to let nobody in here.
+                let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
+                let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
+                // Each costs thousands of hashes: those who guess must not keep all others from the disk and the processor.
+                let check = self.cx.node.pools.passwords.run(move || credential.is_of(mechanism, password.reveal()));
+                // Nor must those who have given up stay in line, when each of them is back with another connection.
+                let checked = Presence::new(None).wait_for(self.line.socket(), check).await;
+                match checked {
+                    Ok(Some(true)) => Ok((Some(user), Bytes::new())),
+                    Ok(Some(false)) => Err(ScramError::Password),
+                    Ok(None) | Err(_) => Err(ScramError::Refused("the password was not checked in time".to_owned())),
+                }
+            }
+        }
+    }
+
+    async fn send(&mut self) -> io::Result<()> {
+        loop {
+            match self.line.send(&mut self.outbox)? {
+                Sent::All => return Ok(()),
+                Sent::Full => self.line.socket().writable().await?,
+                Sent::OnDisk(_) => unreachable!("nobody gets records before they have logged in"),
+            }
+        }
+    }
+
+    /// The next frame, without its length; not a byte more is read.
+    async fn receive(&mut self) -> Result<Bytes, Close> {
+        let prefix = self.read(4).await?.first_chunk().copied().ok_or(Close)?;
+        let length = u32::from_be_bytes(prefix) as usize;
+        if limits::LOGIN_BYTES_MAX < length {
+            let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
+            return Err(close_connection(&self.cx, if is_request { CloseReason::NoLogin } else { overlong(prefix) }));
+        }
+        Ok(self.read(length).await?)
+    }
+
+    async fn read(&mut self, bytes_len: usize) -> io::Result<Bytes> {
+        while self.inbox.len() < bytes_len {
+            let missing = bytes_len - self.inbox.len();
+            self.inbox.reserve(missing);
+            match self.line.receive(self.inbox, missing) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(_) => (),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.line.socket().readable().await?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(self.inbox.split_to(bytes_len).freeze())
+    }
+}
+
+/// Returns 24 random bytes in Base64.
+pub fn nonce() -> String {
+    let mut bytes = [0; 24];
+    getrandom::fill(&mut bytes).expect("the system always has randomness");
+    STANDARD.encode(bytes)
+}

@@ -1,0 +1,291 @@
+//! Answers on their way out of one connection: written bytes, with regions of log files between them.
+//! Bytes leave in as few calls as possible, regions of files go from page cache to socket (`sendfile`). Must never know what an answer says.
+
+use std::io::{self, IoSlice};
+use std::os::fd::{AsFd, AsRawFd};
+
+use nix::sys::socket::{MsgFlags, send, sendmsg, setsockopt, sockopt};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+
+use crate::broker::api::buffer::ResponseBuffer;
+use crate::broker::runtime::supervisor::spawn_blocking_isolated;
+use crate::os::{FileSlice, PAGE_BYTES, sendfile};
+
+/// Capacity that an outbox keeps between answers.
+const KEPT_BYTES: usize = 64 << 10;
+
+/// More follows at once, so that the kernel need not send what it has (`nix` leaves this flag out).
+const MORE: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_MORE);
+
+/// How far sending came.
+pub enum Sent {
+    /// Everything is sent.
+    All,
+    /// The socket takes no more now.
+    Full,
+    /// This comes next, and does not lie in memory: sending it now would keep others waiting for the disk.
+    OnDisk(FileSlice),
+}
+
+/// Of a region as much is sent at a time, once it is known to lie in memory.
+const REGION_BYTES: usize = 1 << 20;
+
+/// The unsent answers of one connection.
+#[derive(Default)]
+pub struct Outbox {
+    answers: ResponseBuffer,
+    /// How many of the written bytes are sent.
+    sent: usize,
+    /// How many gaps are behind us, and how much of the next one is sent.
+    gaps_sent: usize,
+    gap_sent: usize,
+    /// How much of the next gap was looked for in memory, and brought there.
+    gap_seen: usize,
+}
+
+/// What comes next in an outbox.
+pub enum Taken {
+    /// Nothing: all is taken.
+    Nothing,
+    /// These bytes.
+    Copy(Vec<u8>),
+    /// A region that does not lie in memory.
+    OnDisk(FileSlice),
+}
+
+impl Outbox {
+    /// Where the next answer is written.
+    pub fn answers(&mut self) -> &mut ResponseBuffer {
+        &mut self.answers
+    }
+
+    /// Adds answers that were written elsewhere.
+    pub fn append(&mut self, answers: ResponseBuffer) {
+        self.answers.append(answers);
+    }
+
+    /// For how long the client has to pause from now on, in milliseconds; asked once, it is over.
+    pub fn take_throttle_ms(&mut self) -> u32 {
+        std::mem::take(&mut self.answers.throttle_ms)
+    }
+
+    /// How many bytes wait, those in files included.
+    pub fn waiting(&self) -> usize {
+        self.answers.writer.bytes.len() - self.sent + self.answers.slices.iter().map(|slice| slice.bytes_len).sum::<usize>() - self.gap_sent
+    }
+
+    /// The region that is being sent, or comes next.
+    pub fn region(&self) -> Option<&FileSlice> {
+        self.answers.slices.front()
+    }
+
+    /// Sends what can be sent without waiting.
+    pub fn send_now(&mut self, stream: &TcpStream) -> io::Result<Sent> {
+        // `sendfile` cannot say that more follows, and something does in all flexible versions, if only three bytes: they would be a packet of
+        // their own, and wake the client once more.
+        let is_region_followed = self.answers.writer.gaps.get(self.gaps_sent).is_some_and(|gap| gap.at < self.answers.writer.bytes.len());
+        let is_corked = is_region_followed && setsockopt(stream, sockopt::TcpCork, &true).is_ok();
+        let sent = self.send_now_parts(stream);
+        if is_corked {
+            setsockopt(stream, sockopt::TcpCork, &false)?;
+        }
+        sent
+    }
+
+    fn send_now_parts(&mut self, stream: &TcpStream) -> io::Result<Sent> {
+        loop {
+            if let Some(on_disk) = self.look_ahead() {
+                return Ok(Sent::OnDisk(on_disk));
+            }
+            match self.send(stream) {
+                Ok(true) => return Ok(Sent::All),
+                Ok(false) => (),
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(Sent::Full),
+                Err(e) if e.kind() == io::ErrorKind::Interrupted => (),
+                Err(e) => return Err(e),
+            }
+        }
+    }
+
+    /// Before more of a region is sent: what of it does not lie in memory. It is named once; then it is sent, wherever it lies.
+    fn look_ahead(&mut self) -> Option<FileSlice> {
+        let slice = self.answers.slices.front()?;
+        if self.gap_sent < self.gap_seen {
+            return None;
+        }
+        let next = slice.part(self.gap_sent, REGION_BYTES);
+        self.gap_seen = self.gap_sent + next.bytes_len;
+        (!next.is_in_memory()).then_some(next)
+    }
+
+    /// Makes one call, and returns whether everything is sent.
+    fn send(&mut self, stream: &TcpStream) -> io::Result<bool> {
+        let gap = self.answers.writer.gaps.get(self.gaps_sent);
+        let until = gap.map_or(self.answers.writer.bytes.len(), |gap| gap.at);
+        if self.sent < until {
+            let part = self.answers.writer.bytes.get(self.sent..until).unwrap_or(&[]);
+            let Some(slice) = gap.and(self.answers.slices.front()) else {
+                self.sent += stream.try_io(Interest::WRITABLE, || Ok(send(stream.as_raw_fd(), part, MsgFlags::MSG_NOSIGNAL)?))?;
+                return Ok(self.sent == self.answers.writer.bytes.len() && self.done());
+            };
+            // Bytes before a region wait for it in the kernel, so that they travel together. What of a long region lies before a whole page goes
+            // with them as a copy.
+            let mut page = [0; PAGE_BYTES];
+            let parts = [IoSlice::new(part), IoSlice::new(slice.unaligned(&mut page))];
+            let flags = MORE.union(MsgFlags::MSG_NOSIGNAL);
+            let sent = stream.try_io(Interest::WRITABLE, || Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?))?;
+            let of_part = sent.min(part.len());
+            self.sent += of_part;
+            self.pass_region(sent - of_part);
+            return Ok(false);
+        }
+        let Some(slice) = self.answers.slices.front() else { return Ok(self.done()) };
+        let (sent, next) = (self.gap_sent, slice.part(0, self.gap_seen));
+        let sent = stream.try_io(Interest::WRITABLE, || sendfile(stream.as_fd(), &next, sent))?;
+        self.pass_region(sent);
+        Ok(false)
+    }
+
+    /// Takes what comes next as a copy of at most so many bytes, for whoever has to change them before they leave.
+    pub fn take_copy(&mut self, bytes_max: usize) -> io::Result<Taken> {
+        if let Some(on_disk) = self.look_ahead() {
+            return Ok(Taken::OnDisk(on_disk));
+        }
+        let gap = self.answers.writer.gaps.get(self.gaps_sent);
+        let until = gap.map_or(self.answers.writer.bytes.len(), |gap| gap.at);
+        if self.sent < until {
+            let part = self.answers.writer.bytes.get(self.sent..until.min(self.sent + bytes_max)).unwrap_or(&[]).to_vec();
+            self.sent += part.len();
+            return Ok(Taken::Copy(part));
+        }
+        let Some(slice) = self.answers.slices.front() else {
+            self.done();
+            return Ok(Taken::Nothing);
+        };
+        let part = slice.part(self.gap_sent, bytes_max.min(self.gap_seen - self.gap_sent)).to_vec()?;
+        self.pass_region(part.len());
+        Ok(Taken::Copy(part))
+    }
+
+    /// So much more of the next region is sent.
+    fn pass_region(&mut self, bytes_len: usize) {
+        self.gap_sent += bytes_len;
+        if self.answers.slices.pop_front_if(|slice| slice.bytes_len == self.gap_sent).is_some() {
+            self.gaps_sent += 1;
+            (self.gap_sent, self.gap_seen) = (0, 0);
+        }
+    }
+
+    /// Begins anew; gives back what a large answer took.
+    fn done(&mut self) -> bool {
+        self.answers.writer.bytes.clear();
+        self.answers.writer.bytes.shrink_to(KEPT_BYTES);
+        self.answers.writer.gaps.clear();
+        (self.sent, self.gaps_sent, self.gap_sent, self.gap_seen) = (0, 0, 0, 0);
+        true
+    }
+
+    /// Gives back all memory, where nothing waits.
+    pub fn release(&mut self) {
+        if self.answers.is_empty() {
+            *self = Outbox::default();
+        }
+    }
+}
+
+/// Waits until a region lies in memory. Who reads old records reads on, so the disk goes on with what follows while this one is sent.
+pub async fn load(region: FileSlice) {
+    let (loaded, waiting) = oneshot::channel();
+    spawn_blocking_isolated("a disk read", move || {
+        let _ = loaded.send(region.load());
+        let _ = region.read_ahead();
+    });
+    // What cannot be read cannot be sent either, and is found out there.
+    let _ = waiting.await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+    use nix::sys::socket::getsockopt;
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::os::{LogFile, packets_sent};
+    use crate::wire::codec::Gap;
+
+    #[test]
+    fn what_follows_a_region_is_loaded_too() {
+        // More than a kernel reads ahead by itself.
+        const REGION: usize = 16 << 20;
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("a");
+        let file = Arc::new(LogFile::open(&path).expect("opens"));
+        file.write_at(0, &vec![7; 2 * REGION - 1]).expect("writes");
+        file.sync().expect("syncs");
+        let both = FileSlice { file, position: 0, bytes_len: 2 * REGION - 1, lease: None };
+        // A machine may take its page cache back at any time.
+        let is_loaded = |_| {
+            posix_fadvise(std::fs::File::open(&path).expect("opens"), 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+            // The end of a runtime waits for its blocking threads.
+            tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(load(both.part(0, REGION)));
+            both.is_in_memory()
+        };
+        assert!((0..3).any(is_loaded));
+    }
+
+    /// Sends these regions of a file, each as position and length, with bytes before each and `behind` the last; all of it has to arrive.
+    /// Returns how many packets that took.
+    async fn check(regions: &[(usize, usize)], behind: &[u8]) -> u32 {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = LogFile::open(&folder.path().join("a")).expect("opens");
+        let bytes: Vec<u8> = (0..1u32 << 16).flat_map(u32::to_be_bytes).collect();
+        file.write_at(0, &bytes).expect("writes");
+        let file = Arc::new(file);
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
+        let (ours, theirs) = tokio::join!(listener.accept(), TcpStream::connect(listener.local_addr().expect("an address")));
+        let ((ours, _), mut theirs) = (ours.expect("accepts"), theirs.expect("connects"));
+        ours.set_nodelay(true).expect("a socket");
+        let (mut outbox, mut expected) = (Outbox::default(), Vec::<u8>::new());
+        for (slot, &(position, bytes_len)) in (0..).zip(regions) {
+            outbox.answers.writer.put(b"before");
+            let at = outbox.answers.writer.bytes.len();
+            outbox.answers.writer.gaps.push(Gap { at, slot, bytes_len });
+            outbox.answers.slices.push_back(FileSlice { file: Arc::clone(&file), position: position as u64, bytes_len, lease: None });
+            expected.extend(b"before");
+            expected.extend(&bytes[position..position + bytes_len]);
+        }
+        outbox.answers.writer.put(behind);
+        expected.extend(behind);
+        let reading = tokio::spawn(async move {
+            let mut got = vec![0; expected.len()];
+            theirs.read_exact(&mut got).await.expect("reads");
+            got == expected
+        });
+        while !matches!(outbox.send_now(&ours).expect("sends"), Sent::All) {
+            ours.writable().await.expect("can be written to");
+        }
+        let packets_count = packets_sent(&ours);
+        assert_eq!(getsockopt(&ours, sockopt::TcpCork), Ok(false), "nothing is held back");
+        assert!(reading.await.expect("no panic"));
+        packets_count
+    }
+
+    #[tokio::test]
+    async fn regions_arrive_whole_wherever_they_begin_and_end() {
+        // In the middle of a page, to its end, over it, on its edge, and nearly all of the file.
+        check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (4095, 140_000), (1, (1 << 18) - 1)], b"").await;
+    }
+
+    #[tokio::test]
+    async fn what_follows_a_region_travels_with_it() {
+        assert_eq!(check(&[(4000, 5000)], b"").await, 1);
+        assert_eq!(check(&[(4000, 5000)], b"end").await, 1);
+        assert_eq!(check(&[(4000, 500), (8192, 500), (0, 500)], b"").await, 1);
+    }
+}

@@ -1,0 +1,236 @@
+//! The page that Prometheus reads. Names are those that dashboards for Kafka know: of kafka_exporter for topics and groups, of the JMX
+//! exporter for the broker, of every client library for the process.
+//!
+//! Each node tells of the partitions that it leads and of the groups that it coordinates, so that a sum over all nodes counts each once.
+
+use std::fmt::{Display, Write};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::broker::api::node::Node;
+use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
+use crate::group::{Committed, Listed};
+use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::wire::api::ApiKey;
+
+/// All of it.
+pub fn page(node: &Arc<Node>) -> String {
+    let mut page = Page::default();
+    cluster(node, &mut page);
+    partitions(node, &mut page);
+    groups(node, &mut page);
+    node.meter.iter().for_each(|meter| requests(meter, &mut page));
+    process(&mut page);
+    page.0
+}
+
+/// Prometheus' text format.
+#[derive(Default)]
+struct Page(String);
+
+/// The values of one metric, each with its labels.
+type Samples = Vec<(String, f64)>;
+
+impl Page {
+    /// A metric whose values rise and fall, or only rise (`counter`).
+    fn add(&mut self, name: &str, kind: &str, help: &str, samples: Samples) {
+        if samples.is_empty() {
+            return;
+        }
+        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        for (labels, value) in samples {
+            self.sample(name, &labels, value);
+        }
+    }
+
+    fn sample(&mut self, name: &str, labels: &str, value: impl Display) {
+        let _ = match labels {
+            "" => writeln!(self.0, "{name} {value}"),
+            labels => writeln!(self.0, "{name}{{{labels}}} {value}"),
+        };
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: f64) {
+        self.add(name, "gauge", help, vec![(String::new(), value)]);
+    }
+}
+
+/// The names of topics and partitions need no escapes.
+fn of(tp: &TopicPartition) -> String {
+    format!("topic=\"{}\",partition=\"{}\"", tp.topic, tp.partition)
+}
+
+/// A value of a label.
+fn escaped(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+fn cluster(node: &Node, page: &mut Page) {
+    let (image, me) = (node.metadata.image(), node.id());
+    let (mut under_replicated, mut offline, mut led, mut here) = (0, 0, 0, 0);
+    for partition in image.topics().flat_map(|topic| &topic.partitions) {
+        offline += u32::from(partition.leader.is_none());
+        here += u32::from(partition.replicas.contains(&me));
+        // Others count what was given to them meanwhile.
+        if partition.leader == Some(me) && !node.quorum.is_cut_off() {
+            led += 1;
+            under_replicated += u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
+        }
+    }
+    let brokers = image.brokers().filter(|broker| !broker.fenced).count();
+    let controls = node.controller_client.controller_id() == Some(me);
+    let has_controller = node.controller_client.controller_id().is_some();
+    page.gauge("klog_has_controller", "1 if this node knows of an active controller, otherwise 0.", f64::from(u8::from(has_controller)));
+    page.gauge(
+        "kafka_controller_kafkacontroller_activecontrollercount",
+        "1 if this node is the active controller, otherwise 0.",
+        f64::from(u8::from(controls)),
+    );
+    page.gauge("kafka_server_replicamanager_leadercount", "Number of partitions that this node leads.", f64::from(led));
+    page.gauge("kafka_server_replicamanager_partitioncount", "Number of partitions with a replica on this node.", f64::from(here));
+    // Without one nobody notes who has died: these would say that all is well.
+    if has_controller {
+        page.gauge("kafka_brokers", "Number of unfenced brokers in the cluster.", brokers as f64);
+        page.gauge(
+            "kafka_controller_kafkacontroller_offlinepartitionscount",
+            "Number of partitions in the cluster without a leader.",
+            f64::from(offline),
+        );
+        let lacking = f64::from(under_replicated);
+        page.gauge(
+            "kafka_server_replicamanager_underreplicatedpartitions",
+            "Number of under-replicated partitions that this node leads.",
+            lacking,
+        );
+    }
+}
+
+fn partitions(node: &Node, page: &mut Page) {
+    let (image, me) = (node.metadata.image(), node.id());
+    let (mut newest, mut oldest, mut in_sync, mut replicas, mut sizes) = (Samples::new(), Samples::new(), vec![], vec![], vec![]);
+    let mut below_min = 0;
+    for partition in node.partitions.table().partitions() {
+        let (tp, labels) = (partition.tp(), of(partition.tp()));
+        if let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) {
+            sizes.push((labels.clone(), bytes_len as f64));
+        }
+        let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+        let (Some(known), Ok(marks)) = (known.filter(|known| known.leader == Some(me)), partition.marks(None)) else { continue };
+        below_min += u32::from(partition.is_below_min());
+        newest.push((labels.clone(), marks.high_watermark.get() as f64));
+        oldest.push((labels.clone(), marks.log_start.get() as f64));
+        in_sync.extend(node.controller_client.controller_id().map(|_| (labels.clone(), known.isr.len() as f64)));
+        replicas.push((labels, known.replicas.len() as f64));
+    }
+    if node.controller_client.controller_id().is_some() {
+        let help = "Number of partitions led by this node whose ISR is below min.insync.replicas. They reject acks=all writes.";
+        page.gauge("kafka_server_replicamanager_underminisrpartitioncount", help, f64::from(below_min));
+    }
+    page.add("kafka_topic_partition_current_offset", "gauge", "High watermark. Its rate is the incoming record rate.", newest);
+    page.add("kafka_topic_partition_oldest_offset", "gauge", "Log start offset.", oldest);
+    page.add("kafka_topic_partition_in_sync_replica", "gauge", "Number of in-sync replicas.", in_sync);
+    page.add("kafka_topic_partition_replicas", "gauge", "Number of assigned replicas.", replicas);
+    page.add("kafka_log_log_size", "gauge", "Size of this node's replica in bytes.", sizes);
+}
+
+/// Positions of groups. How far they are behind is told where the partition has a replica here that is in sync: any other knows no end.
+fn groups(node: &Arc<Node>, page: &mut Page) {
+    let found = node.group_service.read_loaded_groups(|groups| {
+        let one = |listed: Listed| {
+            let name: &str = &listed.group;
+            let position = |(topic, partition, at): (&TopicName, PartitionIndex, &Committed)| {
+                (TopicPartition { topic: topic.clone(), partition }, at.offset)
+            };
+            (name.to_owned(), listed.members_count, groups.all_committed(name).map(position).collect::<Vec<_>>())
+        };
+        groups.list().map(one).collect::<Vec<_>>()
+    });
+    let help = "Number of __consumer_offsets partitions that this node leads but has not loaded. Their groups are unavailable and \
+         have no metrics.";
+    page.gauge("klog_consumergroup_unloaded_partitions", help, found.iter().filter(|groups| groups.is_none()).count() as f64);
+    let [mut members, mut positions, mut lags, mut unknown]: [Samples; 4] = Default::default();
+    let image = node.metadata.image();
+    let is_in_sync = |tp: &TopicPartition| {
+        let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+        !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
+    };
+    for (group, members_count, committed) in found.into_iter().flatten().flatten() {
+        let group = format!("consumergroup=\"{}\"", escaped(&group));
+        members.push((group.clone(), members_count as f64));
+        let lags_if_all = lags.len() + committed.len();
+        for (tp, offset) in committed {
+            let labels = format!("{group},{}", of(&tp));
+            positions.push((labels.clone(), offset as f64));
+            if let Some(Ok(marks)) = node.partition(&tp).filter(|_| is_in_sync(&tp)).map(|partition| partition.marks_of_any(None)) {
+                let lag = marks.high_watermark.get().saturating_sub(offset.max(marks.log_start.get())).max(0);
+                lags.push((labels, lag as f64));
+            }
+        }
+        unknown.push((group, (lags_if_all - lags.len()) as f64));
+    }
+    page.add("kafka_consumergroup_members", "gauge", "Number of members in a group that this node coordinates.", members);
+    page.add("kafka_consumergroup_current_offset", "gauge", "Committed offset of the group.", positions);
+    page.add(
+        "kafka_consumergroup_lag",
+        "gauge",
+        "High watermark minus committed offset, for partitions with an in-sync replica on this node.",
+        lags,
+    );
+    let help = "Number of the group's partitions without a lag metric. For these, subtract kafka_consumergroup_current_offset from \
+         kafka_topic_partition_current_offset.";
+    page.add("klog_consumergroup_partitions_without_lag", "gauge", help, unknown);
+}
+
+fn requests(meter: &RequestMetrics, page: &mut Page) {
+    let received = meter.produce_bytes.load(Ordering::Relaxed);
+    let counter = |bytes: u64| vec![(String::new(), bytes as f64)];
+    page.add("kafka_server_brokertopicmetrics_bytesin_total", "counter", "Bytes received in Produce requests.", counter(received));
+    let sent = meter.response_bytes.load(Ordering::Relaxed);
+    page.add("kafka_server_brokertopicmetrics_bytesout_total", "counter", "Bytes sent in all responses to clients.", counter(sent));
+
+    const NAME: &str = "klog_request_duration_seconds";
+    let _ = writeln!(page.0, "# HELP {NAME} Request latency, including the time a Fetch waits for records.\n# TYPE {NAME} histogram");
+    for (key, requests) in (0_i16..).zip(&meter.latencies) {
+        let counts: Vec<u64> = requests.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
+        let total: u64 = counts.iter().sum();
+        let Some(api) = ApiKey::try_from(key).ok().filter(|_| 0 < total) else { continue };
+        let labels = format!("request=\"{}\"", api.name());
+        let mut upto = 0;
+        for (end_us, count) in BUCKETS_US.iter().zip(&counts) {
+            upto += count;
+            page.sample(&format!("{NAME}_bucket"), &format!("{labels},le=\"{}\"", *end_us as f64 / 1e6), upto);
+        }
+        page.sample(&format!("{NAME}_bucket"), &format!("{labels},le=\"+Inf\""), total);
+        page.sample(&format!("{NAME}_sum"), &labels, requests.total_us.load(Ordering::Relaxed) as f64 / 1e6);
+        page.sample(&format!("{NAME}_count"), &labels, total);
+    }
+}
+
+/// What the system says of the process.
+fn process(page: &mut Page) {
+    page.add("klog_build_info", "gauge", "The running klog version.", vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)]);
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let bytes = |name: &str| {
+        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(line.split_whitespace().next()?.parse::<f64>().ok()? * 1024.0)
+    };
+    for (name, help, value) in [
+        ("process_resident_memory_bytes", "Resident memory in bytes, including mapped log files.", bytes("VmRSS:")),
+        ("klog_process_private_memory_bytes", "Resident anonymous memory in bytes.", bytes("RssAnon:")),
+        ("process_open_fds", "Number of open file descriptors.", std::fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as f64)),
+    ] {
+        value.into_iter().for_each(|value| page.gauge(name, help, value));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_are_escaped() {
+        let mut page = Page::default();
+        page.add("m", "gauge", "Help.", vec![(format!("g=\"{}\"", escaped("a\"b\\c\nd")), 1.5), (String::new(), 3.0)]);
+        assert_eq!(page.0, "# HELP m Help.\n# TYPE m gauge\nm{g=\"a\\\"b\\\\c\\nd\"} 1.5\nm 3\n");
+    }
+}

@@ -1,0 +1,148 @@
+//! The HTTP endpoints: `/metrics` for Prometheus, `/healthz` for liveness and `/readyz` for readiness.
+
+mod metrics;
+
+use std::io::Cursor;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CONTENT_TYPE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+
+use crate::broker::api::node::Node;
+use crate::broker::storage::disk::DiskState;
+use crate::controller::{Broker, ClusterImage};
+use crate::types::limits;
+
+use super::pending::{PendingConnection, PendingConnections};
+
+/// The time allowed for a connection to send its request and read the response.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after `accept` fails, for example for lack of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+const METRICS_PATH: &str = "/metrics";
+
+struct Endpoints {
+    node: Arc<Node>,
+    /// Bounds the metrics pages held in memory. Health checks need no permit.
+    scrapes: Arc<Semaphore>,
+    /// Set once the node has been in all its ISRs. Falling behind later does not make it unready.
+    has_caught_up: AtomicBool,
+}
+
+/// Serves HTTP until dropped.
+pub async fn serve(listener: TcpListener, node: Arc<Node>) {
+    let supervisor = node.tasks.supervisor().clone();
+    let scrapes = Arc::new(Semaphore::new(limits::MONITOR_CALLS_MAX));
+    let endpoints = Arc::new(Endpoints { node, scrapes, has_caught_up: AtomicBool::new(false) });
+    let (mut connections, mut pending) = (JoinSet::new(), PendingConnections::default());
+    loop {
+        while connections.try_join_next().is_some() {}
+        let Ok((stream, from)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
+            continue;
+        };
+        let serving = Box::pin(endpoints.clone().serve_connection(stream, pending.enter(from.ip())));
+        connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, supervisor.clone().connection(serving)));
+    }
+}
+
+impl Endpoints {
+    /// Serves one request. The connection can be evicted until its request has arrived and has the permit it needs.
+    async fn serve_connection(self: Arc<Self>, stream: TcpStream, pending: PendingConnection) {
+        let (admit, mut admitted) = mpsc::channel(1);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (endpoints, admit) = (self.clone(), admit.clone());
+            async move {
+                let path = request.uri().path();
+                let permit = if path == METRICS_PATH { endpoints.scrapes.clone().acquire_owned().await.ok() } else { None };
+                let _ = admit.try_send(permit);
+                endpoints.respond(request.method(), path)
+            }
+        });
+        let mut http = http1::Builder::new();
+        http.keep_alive(false).half_close(true).title_case_headers(true).max_buf_size(limits::MONITOR_REQUEST_BYTES_MAX);
+        let mut connection = pin!(async move { http.serve_connection(TokioIo::new(as_http_1_1(stream).await?), service).await.ok() });
+        let admission = async {
+            tokio::select! {
+                _ = &mut connection => None,
+                permit = admitted.recv() => permit,
+            }
+        };
+        if let Some(_permit) = pending.during(admission).await {
+            // An error means that the client has disconnected.
+            let _ = connection.await;
+        }
+    }
+
+    fn respond(&self, method: &Method, path: &str) -> hyper::http::Result<Response<String>> {
+        let text = |status| Response::builder().status::<StatusCode>(status).header(CONTENT_TYPE, "text/plain; charset=utf-8");
+        if method != Method::GET && method != Method::HEAD {
+            return text(StatusCode::METHOD_NOT_ALLOWED)
+                .header(ALLOW, "GET, HEAD")
+                .body("method not allowed; use GET or HEAD\n".to_owned());
+        }
+        match path {
+            METRICS_PATH => {
+                Response::builder().header(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8").body(metrics::page(&self.node))
+            }
+            "/healthz" => text(StatusCode::OK).body("ok\n".to_owned()),
+            "/readyz" => match self.unready_reason() {
+                None => text(StatusCode::OK).body("ok\n".to_owned()),
+                Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE).body(format!("{reason}\n")),
+            },
+            _ => text(StatusCode::NOT_FOUND).body("not found; the endpoints are /metrics, /healthz and /readyz\n".to_owned()),
+        }
+    }
+
+    /// Why clients should use another node, or why a rolling restart should wait.
+    fn unready_reason(&self) -> Option<&'static str> {
+        let node = &self.node;
+        if !node.meter.as_ref().is_some_and(|meter| meter.has_joined.load(Ordering::Relaxed)) {
+            return Some("the node has not joined its cluster yet");
+        }
+        let image = node.image();
+        match node.disk.state() {
+            DiskState::Full => Some("the disk is full"),
+            DiskState::Unwritable => Some("the data directory is not writable"),
+            DiskState::Failing => Some("the disk failed"),
+            _ if node.quorum.is_cut_off() => Some("the node is isolated from the controller, or cannot apply metadata"),
+            _ if !image.broker(node.id()).is_some_and(Broker::is_active) => Some("the node is fenced or shutting down"),
+            DiskState::Good | DiskState::Faltering => {
+                (!self.has_caught_up(&image)).then_some("the node has not caught up with all its partitions yet")
+            }
+        }
+    }
+
+    /// Whether the node is, or has been, in the ISR of all its partitions that have a leader. Replicas being added do not count.
+    fn has_caught_up(&self, image: &ClusterImage) -> bool {
+        let mut led = image.topics().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader.is_some());
+        if !self.has_caught_up.load(Ordering::Relaxed) && !led.any(|partition| partition.misses(self.node.id())) {
+            self.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        self.has_caught_up.load(Ordering::Relaxed)
+    }
+}
+
+/// Rewrites a request line that has no version, or HTTP/1.0, to HTTP/1.1. Shell probes send `GET /healthz`, which hyper would reject,
+/// and match on `HTTP/1.1 200`. Every response has a length and closes the connection, so HTTP/1.0 clients can read it.
+async fn as_http_1_1(stream: TcpStream) -> Option<impl AsyncRead + AsyncWrite + Unpin> {
+    let (reader, writer) = stream.into_split();
+    let (mut reader, mut line) = (BufReader::new(reader), Vec::new());
+    (&mut reader).take(limits::MONITOR_REQUEST_BYTES_MAX as u64).read_until(b'\n', &mut line).await.ok()?;
+    let unversioned = line.trim_ascii().strip_suffix(b" HTTP/1.0").unwrap_or(line.trim_ascii());
+    if line.ends_with(b"\n") && unversioned.split(|byte| *byte == b' ').count() == 2 {
+        line = [unversioned, b" HTTP/1.1\r\n"].concat();
+    }
+    Some(tokio::io::join(Cursor::new(line).chain(reader), writer))
+}

@@ -1,0 +1,8 @@
+//! Sockets: client listeners, the inter-broker listener and the HTTP endpoints.
+
+pub mod accept;
+pub mod connection;
+pub mod http;
+pub mod internal;
+
+mod pending;

@@ -1,0 +1,60 @@
+//! Bounds the connections that have not completed their handshake or first request.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+
+use tokio::sync::oneshot;
+
+use crate::types::limits::STRANGERS_MAX;
+
+/// The pending connections of one listener, oldest first.
+#[derive(Default)]
+pub struct PendingConnections(VecDeque<(IpAddr, oneshot::Sender<()>)>);
+
+/// A connection counts as pending until this is dropped.
+pub struct PendingConnection(oneshot::Receiver<()>);
+
+impl PendingConnections {
+    /// Registers a connection. At the limit, evicts the oldest one from the IP address that has the most, so that idle sockets cannot
+    /// lock out other clients.
+    pub fn enter(&mut self, from: IpAddr) -> PendingConnection {
+        self.0.retain(|(_, place)| !place.is_closed());
+        if STRANGERS_MAX <= self.0.len() {
+            let count_of = |address| self.0.iter().filter(|(other, _)| *other == address).count();
+            let oldest = self.0.iter().enumerate().rev().max_by_key(|(_, (address, _))| count_of(*address));
+            self.0.remove(oldest.map_or(0, |(i, _)| i));
+        }
+        let (place, lost) = oneshot::channel();
+        self.0.push_back((from, place));
+        PendingConnection(lost)
+    }
+}
+
+impl PendingConnection {
+    /// Runs `work`, or returns `None` if the connection is evicted first.
+    pub async fn during<T>(self, work: impl Future<Output = Option<T>>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            _ = self.0 => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowd_pushes_out_its_own_oldest() {
+        let mut strangers = PendingConnections::default();
+        let mut enter = |host| strangers.enter(IpAddr::from([127, 0, 0, host]));
+        let mut all = vec![enter(1)];
+        // Who is known by now takes no room.
+        drop(enter(2));
+        all.extend((0..=STRANGERS_MAX).map(|_| enter(2)));
+        let has_to_go = |stranger: &mut PendingConnection| stranger.0.try_recv() == Err(oneshot::error::TryRecvError::Closed);
+        let gone: Vec<usize> = all.iter_mut().enumerate().filter_map(|(i, stranger)| has_to_go(stranger).then_some(i)).collect();
+        assert_eq!(gone, [1, 2]);
+    }
+}

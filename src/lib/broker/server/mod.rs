@@ -1,0 +1,276 @@
+//! [`Server`]: starts, supervises and stops a node.
+
+mod first_user;
+mod sockets;
+#[cfg(test)]
+mod tests;
+pub mod wiring;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt as _};
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+use crate::broker::api::authorization::check_somebody_may;
+use crate::broker::api::node::Node;
+use crate::broker::config::{ServerConfig, address_text};
+use crate::broker::drivers::quorum::{self, QuorumHandle, Reachable};
+use crate::broker::error::{PartitionsError, StartError};
+use crate::broker::net::accept::{Connections, accept};
+use crate::broker::net::{http, internal};
+use crate::broker::runtime::supervisor::Supervisor;
+use crate::broker::runtime::tasks::Tasks;
+use crate::broker::runtime::waker::Waker;
+use crate::broker::telemetry::requests::RequestMetrics;
+use crate::log::LogError;
+
+use sockets::{bind, reachable};
+
+/// How long in-flight requests may take to finish at shutdown.
+const STOP_GRACE: Duration = Duration::from_millis(300);
+
+/// A running broker. Dropping it without calling [`Server::stop`] ends it immediately, like a crash.
+///
+/// The broker logs through [`tracing`] and installs no subscriber. Its targets are `klog::broker`, `klog::metadata`, `klog::group`,
+/// `klog::raft` and, at debug level, `klog::request`.
+///
+/// # Examples
+///
+/// ```
+/// use klog::broker::{Server, ServerConfig};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let data = tempfile::tempdir()?;
+/// let config = ServerConfig { listen: "127.0.0.1:0".into(), data: data.path().into(), ..ServerConfig::default() };
+/// let server = Server::start(config).await?;
+///
+/// // Any Kafka client can use this address as `bootstrap.servers`.
+/// assert_ne!(server.address().port(), 0);
+///
+/// server.stop().await?;
+/// # Ok(())
+/// # }
+/// ```
+pub struct Server {
+    node: Arc<Node>,
+    /// One per client listener; never empty.
+    addresses: Vec<SocketAddr>,
+    http_address: Option<SocketAddr>,
+    connections: Arc<Connections>,
+    /// The long-running tasks: listeners and drivers.
+    services: JoinSet<()>,
+    _waker: Waker,
+}
+
+impl Server {
+    /// Opens the data directory, joins the cluster and starts serving clients. In a cluster, this waits for a majority of the voters.
+    ///
+    /// Requires a Tokio runtime. Dropping the future stops the node. The node periodically returns the free heap memory of the whole
+    /// process to the operating system. It does not change resource limits or signal handlers.
+    pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
+        Server::start_watched(config, oneshot::channel().0).await
+    }
+
+    /// Like [`Server::start`], but sends the node to `opened` before it waits for the other voters.
+    pub fn start_watched(config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> BoxFuture<'static, Result<Server, StartError>> {
+        // An `async fn` is compiled where it is awaited, and with this one all tasks of a node would be, once more.
+        Server::open(config, opened).boxed()
+    }
+
+    async fn open(mut config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> Result<Server, StartError> {
+        let mut own = Vec::new();
+        config.check_listeners()?;
+        let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
+        let more = config.more_listeners.iter_mut().map(|more| (&mut more.listen, &mut more.advertise));
+        let all: Vec<_> = [(&mut config.listen, &mut config.advertise)].into_iter().chain(more).collect();
+        for (at, advertise) in all {
+            let (socket, address) = bind(at, &mut own).await?;
+            if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
+                advertised.port = address.port();
+            }
+            // Whoever asks for `listeners` wants an address.
+            if at.starts_with("fd:") {
+                *at = address.to_string();
+            }
+            sockets.push(socket);
+            addresses.push(address);
+        }
+        let internal = match &config.cluster {
+            Some(cluster) => Some(bind(&cluster.internal_listen, &mut own).await?),
+            None => None,
+        };
+        let http = match &config.http {
+            Some(at) => Some(bind(at, &mut own).await?),
+            None => None,
+        };
+        let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
+        let _waker = Waker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
+        let reachable = reachable(&config, &addresses, internal.as_ref().map(|(_, address)| *address));
+        let internal_address = reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
+        let starting = Supervisor::default();
+        let Some(opening) = starting.spawn_blocking("opening the data directory", move || wiring::open(config, internal_address)).await
+        else {
+            return Err(StartError::Failed(starting.failed().await));
+        };
+        let (node, parts) = opening?;
+        let node = Arc::new(node);
+        // Nobody has to listen.
+        let _ = opened.send(Arc::clone(&node));
+        let queue = quorum::start(wiring::publisher(&node), node.tasks.supervisor(), parts).map_err(no_thread)?;
+        let http_address = http.as_ref().map(|(_, address)| *address);
+        let mut server =
+            Server { node: node.clone(), addresses, http_address, connections: Arc::default(), services: JoinSet::new(), _waker };
+        server.services.spawn(halt_on_panic(node.tasks.clone(), node.quorum.clone()));
+        if let Some((listener, _)) = http {
+            server.spawn("the HTTP listener", http::serve(listener, node.clone()).boxed());
+        }
+        server.spawn("the controller", wiring::controller(&node).run(queue).boxed());
+        server.connect_peers(internal.map(|(listener, _)| listener));
+        let joining = node.tasks.supervisor().clone().critical("joining the cluster", join(node.clone(), reachable).boxed());
+        tokio::select! {
+            Some(joined) = joining => joined?,
+            reason = server.failed() => return Err(StartError::Failed(reason)),
+        }
+        server.spawn_drivers();
+        server.spawn("the client listener", accept(sockets, node.clone(), server.connections.clone()).boxed());
+        node.meter.iter().for_each(RequestMetrics::set_joined);
+        let version = env!("CARGO_PKG_VERSION");
+        tracing::info!(target: "klog::broker", node = node.id().get(), address = %server.address(), %version, "node started");
+        Ok(server)
+    }
+
+    fn connect_peers(&mut self, listener: Option<TcpListener>) {
+        let node = self.node.clone();
+        self.spawn("failure detection", quorum::follow_reach(node.quorum.clone(), node.peers.clone()).boxed());
+        let (notices, voters) = (node.partitions.shared_notices(), wiring::initial_voters(&node));
+        let discovery = quorum::follow_members(node.quorum.clone(), node.metadata.clone(), node.peers.clone(), notices, voters);
+        self.spawn("peer discovery", discovery.boxed());
+        if let Some(listener) = listener {
+            self.spawn("the inter-broker listener", internal::listen(listener, node).boxed());
+        }
+    }
+
+    /// Starts the drivers that need open partitions.
+    fn spawn_drivers(&mut self) {
+        let (node, maintenance) = (self.node.clone(), wiring::maintenance(&self.node));
+        self.spawn("the heartbeat task", wiring::lifecycle(&node).run(wiring::health_check(&node)).boxed());
+        self.spawn("log retention", maintenance.clone().housekeeping().boxed());
+        self.spawn("a segment flush", maintenance.clone().flush_closed().boxed());
+        self.spawn("memory trimming", maintenance.clone().memory().boxed());
+        self.spawn("log compaction", maintenance.clone().compaction().boxed());
+        self.spawn("log deletion", maintenance.clone().removal().boxed());
+        self.spawn("a checkpoint", maintenance.clone().checkpoints().boxed());
+        self.spawn("a checkpoint", maintenance.clone().offset_checkpoints().boxed());
+        self.spawn("the group coordinator", node.group_service.clone().run().boxed());
+        self.spawn("the transaction coordinator", node.txn_service.clone().run().boxed());
+        self.spawn("replication", wiring::replicator(&node).run().boxed());
+    }
+
+    /// Starts a service. It is cancelled when any critical part of the node panics.
+    fn spawn(&mut self, name: &'static str, service: BoxFuture<'static, ()>) {
+        let supervisor = self.node.tasks.supervisor().clone();
+        self.services.spawn(async move {
+            tokio::select! {
+                _ = supervisor.clone().critical(name, service) => (),
+                _ = supervisor.failed() => (),
+            }
+        });
+    }
+
+    /// The bound address of the first client listener. If the configured port was 0, this has the actual port.
+    pub fn address(&self) -> SocketAddr {
+        *self.addresses.first().expect("the listener of `listen` is always there")
+    }
+
+    /// The name and bound address of each client listener, starting with [`Server::address`].
+    pub fn listeners(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
+        self.node.listeners.iter().map(|listener| listener.name.as_str()).zip(self.addresses.iter().copied())
+    }
+
+    /// The bound address of the HTTP listener, if there is one.
+    pub fn http_address(&self) -> Option<SocketAddr> {
+        self.http_address
+    }
+
+    /// The parts of the running node.
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// Waits until the node fails, and returns the reason: the metadata log cannot be written or applied, or a part of the node panicked.
+    ///
+    /// After a panic the node closes its listeners and connections, whether or not this is awaited, so that other nodes take over. The
+    /// panic does not reach the host program. Call [`Server::stop`] or drop the server to release the data directory.
+    pub async fn failed(&mut self) -> String {
+        tokio::select! {
+            biased;
+            reason = self.node.tasks.supervisor().failed() => reason,
+            reason = self.node.quorum.failed() => reason,
+        }
+    }
+
+    /// Shuts down gracefully: hands over leadership, gives in-flight requests a moment to finish, and flushes all logs. If this fails,
+    /// the next start recovers the logs as it would after a crash.
+    pub fn stop(self) -> BoxFuture<'static, Result<(), PartitionsError>> {
+        let (supervisor, path) = (self.node.tasks.supervisor().clone(), self.node.folder.path().to_owned());
+        Box::pin(async move {
+            let closed = supervisor.clone().critical("shutdown", self.close().boxed()).await.flatten();
+            closed.unwrap_or_else(|| {
+                let source = io::Error::other(supervisor.failure().unwrap_or("the runtime is shutting down"));
+                Err(LogError::Io { path, source }.into())
+            })
+        })
+    }
+
+    /// Returns `None` if closing the logs panicked.
+    async fn close(mut self) -> Option<Result<(), PartitionsError>> {
+        let supervisor = self.node.tasks.supervisor().clone();
+        if supervisor.failure().is_none() {
+            tracing::info!(target: "klog::broker", node = self.node.id().get(), "shutting down");
+            wiring::lifecycle(&self.node).leave().await;
+        }
+        self.services.shutdown().await;
+        self.connections.stop_reading();
+        let ended = async {
+            while 0 < self.connections.count() {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+        };
+        let _ = tokio::time::timeout(STOP_GRACE, ended).await;
+        let node = self.node.clone();
+        let closing = supervisor.spawn_blocking("closing the logs", move || {
+            let closed = node.partitions.close(&node.clock);
+            node.quorum.stop_blocking();
+            closed
+        });
+        closing.await
+    }
+}
+
+/// Threads and tasks end shortly after the drop. The data directory stays locked until they have.
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.node.quorum.stop();
+        self.node.tasks.end();
+    }
+}
+
+/// Joins the cluster, then checks that some client will be able to use it.
+async fn join(node: Arc<Node>, reachable: Reachable) -> Result<(), StartError> {
+    wiring::lifecycle(&node).join(reachable, &node.config.settings).await?;
+    check_somebody_may(&node)?;
+    first_user::create(&node).await
+}
+
+/// After a fatal panic, ends the connections and the quorum threads. To other nodes this looks like a crash, so they fail over at once.
+async fn halt_on_panic(tasks: Tasks, quorum: QuorumHandle) {
+    tasks.panicked().await;
+    quorum.stop();
+    tasks.end();
+}

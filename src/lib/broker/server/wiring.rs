@@ -1,0 +1,174 @@
+//! Builds the parts of a node and gives each driver the handles it needs.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use crate::access::Windows;
+use crate::broker::api::authorization::authorizer_of;
+use crate::broker::api::node::{Node, RequestPools};
+use crate::broker::config::ServerConfig;
+use crate::broker::drivers::coordinators::CoordinatorRuntime;
+use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
+use crate::broker::drivers::maintenance::Maintenance;
+use crate::broker::drivers::quorum::{Controller, ControllerClient, HealthCheck, Lifecycle, Parts, Publisher, QuorumHandle};
+use crate::broker::drivers::replication::Replicator;
+use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
+use crate::broker::error::StartError;
+use crate::broker::runtime::pool::BlockingPool;
+use crate::broker::runtime::tasks::Tasks;
+use crate::broker::state::listener::Listener;
+use crate::broker::state::metadata::{Metadata, random_id};
+use crate::broker::state::peers::Peers;
+use crate::broker::state::quotas::Quotas;
+use crate::broker::state::request_memory::RequestMemory;
+use crate::broker::state::sessions::FetchSessions;
+use crate::broker::storage::disk::Disk;
+use crate::broker::storage::flushes::Flushes;
+use crate::broker::storage::partitions::Partitions;
+use crate::broker::telemetry::requests::RequestMetrics;
+use crate::config::BrokerConfig;
+use crate::log::DataFolder;
+use crate::types::{BrokerId, SystemClock, Uuid, limits};
+
+/// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
+pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(Node, Parts), StartError> {
+    BrokerConfig::check(&config.settings)?;
+    let listeners = Listener::read_all(&config)?;
+    // Nobody can be the first user where neither a login nor a certificate says who somebody is.
+    let first_user = config.first_user.as_ref().filter(|_| listeners.iter().any(|listener| listener.knows_who()));
+    let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
+    let folder = Arc::new(DataFolder::open(&config.data)?);
+    let clock = SystemClock::default();
+    let metadata = Metadata::open(&config, &folder)?;
+    let settings = metadata.config();
+    let incarnation = random_id();
+    let peers = Peers::new(config.node_id, incarnation, internal_address, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
+    peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
+    let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, folder.path())?;
+    let partitions = Partitions::new(config.node_id, Arc::clone(&folder));
+    let mut seed = [0; 8];
+    getrandom::fill(&mut seed).expect("the system always has randomness");
+    let sessions = FetchSessions::new(settings.fetch_sessions_max, u64::from_le_bytes(seed));
+    let (peers, supervisor) = (Arc::new(peers), partitions.faults().supervisor());
+    let (flushes, tasks) = (Flushes::new(supervisor.clone()), Tasks::new(supervisor.clone()));
+    let controller_client = ControllerClient { metadata: metadata.clone(), quorum: quorum.clone(), peers: peers.clone() };
+    let runtime = CoordinatorRuntime {
+        clock: clock.clone(),
+        metadata: metadata.clone(),
+        partitions: partitions.clone(),
+        flushes: flushes.clone(),
+        tasks: tasks.clone(),
+    };
+    let (groups, transactions) = (GroupCoordinators::default(), TxnCoordinators::default());
+    let group_service = Arc::new(GroupService {
+        runtime: runtime.clone(),
+        controller: controller_client.clone(),
+        authorizer: authorizer.clone(),
+        groups: groups.clone(),
+    });
+    let txn_service =
+        Arc::new(TxnService { runtime, peers: peers.clone(), group_service: group_service.clone(), transactions: transactions.clone() });
+    let node = Node {
+        meter: config.http.is_some().then(RequestMetrics::new),
+        config,
+        clock,
+        folder,
+        disk: Disk::default(),
+        metadata,
+        quorum,
+        partitions,
+        groups,
+        transactions,
+        producer_ids: Arc::default(),
+        quotas: Arc::new(Quotas::new(Windows { count: settings.quota_windows_count, ms: settings.quota_window_ms })),
+        listeners,
+        authorizer,
+        peers,
+        tasks,
+        controller_client,
+        group_service,
+        txn_service,
+        flushes,
+        pools: request_pools(),
+        request_memory: settings.queued_request_bytes_max.map(RequestMemory::new),
+        sessions: Mutex::new(sessions),
+    };
+    Ok((node, parts))
+}
+
+pub fn publisher(node: &Node) -> Publisher {
+    Publisher {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        quorum: node.quorum.clone(),
+        peers: node.peers.clone(),
+        partitions: node.partitions.clone(),
+        quotas: node.quotas.clone(),
+        producer_ids: node.producer_ids.clone(),
+    }
+}
+
+pub fn controller(node: &Node) -> Controller {
+    Controller {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        quorum: node.quorum.clone(),
+        peers: node.peers.clone(),
+        folder: node.folder.clone(),
+        notices: node.partitions.shared_notices(),
+        watchdog: node.partitions.watchdog().clone(),
+    }
+}
+
+pub fn lifecycle(node: &Node) -> Arc<Lifecycle> {
+    Arc::new(Lifecycle {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        quorum: node.quorum.clone(),
+        controller: node.controller_client.clone(),
+        peers: node.peers.clone(),
+        partitions: node.partitions.clone(),
+        tasks: node.tasks.clone(),
+        initial_voters: initial_voters(node).into_keys().collect(),
+    })
+}
+
+pub fn replicator(node: &Node) -> Arc<Replicator> {
+    Arc::new(Replicator {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        controller: node.controller_client.clone(),
+        peers: node.peers.clone(),
+        partitions: node.partitions.clone(),
+        flushes: node.flushes.clone(),
+    })
+}
+
+pub fn maintenance(node: &Node) -> Arc<Maintenance> {
+    Arc::new(Maintenance {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        controller: node.controller_client.clone(),
+        partitions: node.partitions.clone(),
+        disk: node.disk.clone(),
+        supervisor: node.tasks.supervisor().clone(),
+    })
+}
+
+pub fn health_check(node: &Node) -> HealthCheck {
+    HealthCheck::new(node.metadata.clone(), node.quorum.clone(), node.partitions.clone(), node.flushes.clone(), node.disk.clone())
+}
+
+/// The voters named in the configuration, with their addresses.
+pub fn initial_voters(node: &Node) -> BTreeMap<BrokerId, String> {
+    node.config.cluster.as_ref().map(|cluster| cluster.voters.clone()).unwrap_or_default()
+}
+
+fn request_pools() -> RequestPools {
+    RequestPools {
+        cpu: BlockingPool::within(crate::os::memory_limit()),
+        overflow: BlockingPool::one_per_core(),
+        lookups: BlockingPool::new(limits::LOOK_UPS_AT_ONCE_MAX),
+        passwords: BlockingPool::one_per_core(),
+    }
+}

@@ -1,0 +1,278 @@
+//! What this node knows of the cluster: the image, how far it goes, and the node's settings under it. Shown by whoever applies the metadata
+//! log, read by everybody. Must never hold a rule of the cluster's own.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, RwLock};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::broker::config::{ServerConfig, address_text};
+use crate::broker::error::{KAFKAS_LOG, MetadataError};
+use crate::broker::runtime::lock::poisoned;
+use crate::broker::storage::partitions::{Topic, Wanted};
+use crate::config::{BrokerConfig, Layers, Settings};
+use crate::controller::{Broker, ClusterImage, Resource};
+use crate::log::{DataFolder, FolderMeta};
+use crate::replica::Refusal;
+use crate::types::files::{OLD_METADATA, QUORUM, QUORUM_LOG};
+use crate::types::{BrokerId, Clock, PartitionIndex, Uuid};
+use crate::wire::error::ErrorCode;
+
+/// How long clients are still told of a node that was lost: as long as Kafka takes to find out (`broker.session.timeout.ms`). librdkafka
+/// (2.10 and later) takes a node that is not named any more for removed, and a partition whose new leader is named in the same answer then
+/// rests for a second. Consumers of kafkajs and platformatic fail where a node is missing that is back a second later, and so does Java's
+/// `listTransactions`: that weighs more than the admin calls that turn to it in vain.
+const LOST_NAMED_FOR: Duration = Duration::from_secs(9);
+
+/// The cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Seen {
+    /// What it is.
+    pub image: Arc<ClusterImage>,
+    /// The index of the metadata log up to which the image goes.
+    pub index: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Lost {
+    at: Instant,
+    /// Whether it had said that it stops, or is not known to have died just then.
+    has_stopped: bool,
+}
+
+/// This node's view of the cluster metadata. Clones share their state.
+#[derive(Clone)]
+pub struct Metadata {
+    /// What the node was given at its start, and how it was started, as settings.
+    pub(crate) fixed: Arc<Settings>,
+    node_id: BrokerId,
+    /// Whose folder it was at the start.
+    meta: Arc<Option<FolderMeta>>,
+    config: Arc<RwLock<Arc<BrokerConfig>>>,
+    /// Nodes that served and are fenced.
+    lost: Arc<RwLock<BTreeMap<BrokerId, Lost>>>,
+    seen: watch::Sender<Seen>,
+}
+
+impl Metadata {
+    /// Checks that the folder is this node's, and that nothing in it would be lost. Nothing is known of the cluster yet.
+    pub fn open(config: &ServerConfig, folder: &DataFolder) -> Result<Metadata, MetadataError> {
+        if folder.path().join(KAFKAS_LOG).exists() {
+            return Err(MetadataError::OfKafka { path: folder.path().to_owned() });
+        }
+        let meta = folder.read_meta()?;
+        if let Some(meta) = &meta
+            && meta.node != config.node_id
+        {
+            return Err(MetadataError::OtherNode { path: folder.path().to_owned(), found: meta.node, own: config.node_id });
+        }
+        if folder.path().join(OLD_METADATA).exists() {
+            return Err(MetadataError::TooOld { path: folder.path().to_owned() });
+        }
+        // A partition that the metadata do not know is taken for a deleted one, and removed. A node of a cluster learns them from the others.
+        let learns = meta.is_some() && config.has_other_voters();
+        if !learns && !has_log(folder.path()) && !folder.partitions()?.is_empty() {
+            return Err(MetadataError::NoMetadata { path: folder.path().to_owned() });
+        }
+        if meta.is_none() && !folder.partitions()?.is_empty() {
+            return Err(MetadataError::NoOwner { path: folder.path().to_owned() });
+        }
+        let fixed = fixed_settings(config);
+        let settings = Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));
+        let seen = watch::channel(Seen::default()).0;
+        let (fixed, meta) = (Arc::new(fixed), Arc::new(meta));
+        Ok(Metadata { fixed, node_id: config.node_id, meta, config: Arc::new(RwLock::new(settings)), lost: Arc::default(), seen })
+    }
+
+    /// The id of this node.
+    pub(crate) fn node_id(&self) -> BrokerId {
+        self.node_id
+    }
+
+    /// The cluster that the folder belongs to, as far as it is known at the start.
+    pub fn noted_cluster(&self) -> Option<Uuid> {
+        Option::as_ref(&self.meta).and_then(|meta| Uuid::parse(&meta.cluster_id))
+    }
+
+    /// Notes whose folder it is, or checks that it is that cluster's.
+    pub fn join(&self, folder: &DataFolder, cluster: Uuid) -> Result<(), MetadataError> {
+        match folder.read_meta()? {
+            Some(meta) if meta.cluster_id == cluster.to_string() => Ok(()),
+            Some(meta) => {
+                let path = folder.path().to_owned();
+                Err(MetadataError::OtherCluster { path, found: meta.cluster_id, own: cluster })
+            }
+            None => {
+                let meta = FolderMeta { node: self.node_id, cluster_id: cluster.to_string(), directory_id: random_id() };
+                Ok(folder.write_meta(&meta)?)
+            }
+        }
+    }
+
+    /// The cluster as it is now.
+    pub fn image(&self) -> Arc<ClusterImage> {
+        self.seen.borrow().image.clone()
+    }
+
+    /// The node's settings as they hold now.
+    pub fn config(&self) -> Arc<BrokerConfig> {
+        Arc::clone(&self.config.read().unwrap_or_else(poisoned))
+    }
+
+    /// The cluster now, and whenever it changes.
+    pub fn watch(&self) -> watch::Receiver<Seen> {
+        self.seen.subscribe()
+    }
+
+    /// How far the metadata log is applied.
+    pub fn applied(&self) -> u64 {
+        self.seen.borrow().index
+    }
+
+    /// Waits until the log is applied up to there; returns whether that came to be in time.
+    pub async fn wait_for(&self, index: u64, deadline: Instant) -> bool {
+        let mut seen = self.seen.subscribe();
+        let reached = seen.wait_for(|seen| index <= seen.index);
+        tokio::time::timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok())
+    }
+
+    /// The settings of this node, by strength.
+    pub fn layers<'a>(&'a self, image: &'a ClusterImage) -> Layers<'a> {
+        layers(image, self.node_id, &self.fixed)
+    }
+
+    /// Whether a client is told of a node: it serves, or did so until a moment ago. One that was stopped counts only `with_stopped`: librdkafka's
+    /// producer would wait for ever for a group's coordinator that is not named any more (its issue 5511), but admin clients fail to list groups.
+    pub fn is_named(&self, broker: &Broker, with_stopped: bool) -> bool {
+        let lost = || self.lost.read().unwrap_or_else(poisoned).get(&broker.id).copied();
+        !broker.fenced || lost().is_some_and(|lost| lost.at.elapsed() < LOST_NAMED_FOR && (with_stopped || !lost.has_stopped))
+    }
+
+    /// Returns the error for a partition that has no replica on this node, or `None` if the partition does not exist.
+    pub(crate) fn elsewhere(&self, topic: &Topic, index: i32) -> Option<Refusal> {
+        let image = self.image();
+        let partition = image.topic_by_id(topic.id)?.partition(PartitionIndex::new(index)?)?;
+        Some(Refusal::NotLeader { leader: partition.leader, epoch: partition.leader_epoch })
+    }
+
+    /// Returns the error code for a partition that this node does not host.
+    pub(crate) fn not_here(&self, topic: Option<&Arc<Topic>>, index: i32) -> ErrorCode {
+        match topic.and_then(|topic| self.elsewhere(topic, index)) {
+            Some(_) => ErrorCode::NotLeaderOrFollower,
+            None => ErrorCode::UnknownTopicOrPartition,
+        }
+    }
+
+    /// Combines an image with this node's config into the target state of its partitions.
+    pub(crate) fn wanted<'a>(&'a self, image: &'a ClusterImage, clock: &'a dyn Clock) -> Wanted<'a> {
+        Wanted { image, layers: self.layers(image), clock }
+    }
+
+    /// Returns the partition of an internal topic that stores a group or transactional id, or `None` if the topic does not exist.
+    pub(crate) fn partition_of_key(&self, topic: &str, key: &str) -> Option<i32> {
+        let partitions = i32::try_from(self.image().topic(topic)?.partitions.len()).ok()?;
+        (0 < partitions).then(|| java_hash(key) % partitions)
+    }
+
+    /// The node that coordinates a group or a transactional id, as far as this one knows.
+    pub(crate) fn leader_of_key(&self, topic: &str, key: &str) -> Option<BrokerId> {
+        let index = usize::try_from(self.partition_of_key(topic, key)?).ok()?;
+        self.image().topic(topic)?.partitions.get(index)?.leader
+    }
+
+    fn note_lost(&self, image: &ClusterImage) {
+        let (before, now) = (self.image(), Instant::now());
+        let mut lost = self.lost.write().unwrap_or_else(poisoned);
+        // One that is back stays, too: an answer may be in the making from an image in which it is not.
+        lost.retain(|_, lost| lost.at.elapsed() < LOST_NAMED_FOR);
+        let served = image.brokers().filter(|broker| broker.fenced).filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
+        lost.extend(served.map(|was| (was.id, Lost { at: now, has_stopped: was.in_controlled_shutdown })));
+        // What this node caught up with before it was registered anew may have happened long ago, or a moment ago.
+        if image.broker(self.node_id).map(|me| me.epoch) != before.broker(self.node_id).map(|me| me.epoch) {
+            lost.values_mut().for_each(|lost| lost.has_stopped = true);
+        }
+    }
+
+    /// Shows how far the log is applied, and the image where that has changed.
+    pub fn show(&self, image: Option<&ClusterImage>, index: u64) {
+        if let Some(image) = image {
+            self.note_lost(image);
+            let settings = Arc::new(BrokerConfig::read(&self.layers(image)));
+            *self.config.write().unwrap_or_else(poisoned) = settings;
+        }
+        let image = image.map(|image| Arc::new(image.clone()));
+        self.seen.send_modify(|seen| {
+            seen.index = index;
+            if let Some(image) = image {
+                seen.image = image;
+            }
+        });
+    }
+}
+
+fn layers<'a>(image: &'a ClusterImage, node_id: BrokerId, fixed: &'a Settings) -> Layers<'a> {
+    Layers { node: image.settings(&Resource::Broker(node_id)), cluster: image.settings(&Resource::Cluster), fixed }
+}
+
+/// How the node was started, as Kafka's keys say it.
+fn fixed_settings(config: &ServerConfig) -> Settings {
+    let mut fixed = BrokerConfig::fixed(&config.settings);
+    let listeners = config.listeners();
+    let data = std::path::absolute(&config.data).unwrap_or_else(|_| config.data.clone());
+    let mut set = |name: &str, value: String| fixed.insert(name.to_owned(), value);
+    set("node.id", config.node_id.to_string());
+    set("broker.id", config.node_id.to_string());
+    set("process.roles", "broker,controller".to_owned());
+    let bound: Vec<String> = listeners.iter().map(|listener| format!("{}://{}", listener.name, listener.listen)).collect();
+    set("listeners", bound.join(","));
+    set("log.dirs", data.display().to_string());
+    if let Some(cluster) = &config.cluster {
+        let voters: Vec<String> = cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        set("controller.quorum.voters", voters.join(","));
+    }
+    let told = listeners.iter().filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));
+    let told: Vec<String> = told.map(|(name, at)| format!("{name}://{}", address_text(&at.host, at.port))).collect();
+    if !told.is_empty() {
+        set("advertised.listeners", told.join(","));
+    }
+    fixed
+}
+
+/// A new id; none begins with `-`, which a command line would take for a flag (Kafka's `Uuid.randomUuid`).
+pub fn random_id() -> Uuid {
+    loop {
+        let mut bytes = [0; 16];
+        getrandom::fill(&mut bytes).expect("the system always has randomness");
+        let id = Uuid::from_random(bytes);
+        if !id.to_string().starts_with('-') {
+            return id;
+        }
+    }
+}
+
+/// Whether the data folder holds this node's part of the metadata log.
+pub fn has_log(data: &Path) -> bool {
+    std::fs::metadata(data.join(QUORUM).join(QUORUM_LOG)).is_ok_and(|log| 0 < log.len())
+}
+
+/// Java's `String.hashCode`, made positive the way Kafka does (`Utils.abs`).
+fn java_hash(text: &str) -> i32 {
+    let hash = text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+    hash.checked_abs().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_lie_where_kafka_puts_them() {
+        // As Java computes them; the last hash is the smallest i32, whose absolute value is none.
+        for (text, hash) in [("", 0), ("a", 97), ("readers", 1_080_410_128), ("é", 233), ("polygenelubricants", 0)] {
+            assert_eq!(java_hash(text), hash, "{text}");
+        }
+    }
+}

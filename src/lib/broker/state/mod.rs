@@ -1,0 +1,11 @@
+//! Shared state that drivers update and request handlers read.
+
+pub mod features;
+pub mod listener;
+pub mod metadata;
+pub mod peers;
+pub mod producer_ids;
+pub mod quotas;
+pub mod request_memory;
+pub mod sessions;
+pub mod tls;

@@ -1,0 +1,747 @@
+//! Fetch sessions (KIP-227): what a client asked for before, so that it need not ask again, and what it was told, so that it need not be
+//! told again. A pure cache: time is an argument. Must never know partitions or sockets.
+//!
+//! A partition that had nothing for its reader is set aside as idle, and requests leave it out until its watch sees a change or the client names
+//! it: a fetch costs what has changed, however many partitions its session has.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::broker::storage::watch::{Waiter, Watch};
+use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
+use crate::types::{Tick, TopicId};
+use crate::wire::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartition};
+
+/// How a request names a topic: by id from version 13 on. One session keeps to one way.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TopicRef {
+    /// By name, which need not be that of any topic, nor short: all of its partitions share it.
+    Name(Arc<str>),
+    /// By id.
+    Id(TopicId),
+}
+
+/// What one Fetch request is about, its session's partitions included, but for the idle ones.
+#[derive(Debug)]
+pub struct FetchContext {
+    /// Which kind of answer it gets.
+    pub kind: FetchKind,
+    /// The partitions, in the order in which they are to be read.
+    pub wanted: Vec<(TopicRef, RequestPartition)>,
+    /// What an incremental request has of its session.
+    pub round: Option<Round>,
+}
+
+impl FetchContext {
+    /// One that is about these partitions and no others.
+    pub fn whole(kind: FetchKind, wanted: Vec<(TopicRef, RequestPartition)>) -> FetchContext {
+        FetchContext { kind, wanted, round: None }
+    }
+}
+
+/// One incremental request, from its arrival to its answer.
+#[derive(Debug)]
+pub struct Round {
+    id: i32,
+    /// The epoch that the session expects next.
+    epoch: i32,
+    /// Is woken by every partition of the session.
+    pub waiter: Arc<Waiter>,
+    /// One for each partition wanted, in order, to be given to it before it is first read.
+    pub watches: Vec<Arc<Watch>>,
+    /// Whether idle partitions were left out.
+    pub has_idle: bool,
+    /// Since when all of them have been read.
+    pub read_all: Tick,
+}
+
+/// The kinds of a Fetch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchKind {
+    /// Everything is asked and answered each time.
+    Sessionless,
+    /// Everything is asked and answered, and is the start of a session if there is room for one.
+    Full,
+    /// Changes are asked and answered.
+    Incremental {
+        /// The session's number.
+        id: i32,
+    },
+}
+
+/// Why a session cannot go on. The client starts over with a full request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SessionError {
+    /// It was closed, evicted or never there.
+    #[error("fetch session {id} does not exist")]
+    NotFound {
+        /// The number asked for.
+        id: i32,
+    },
+    /// Requests of a session are numbered; this one is not the next.
+    #[error("fetch session {id} expects epoch {expected}, not {epoch}")]
+    WrongEpoch {
+        /// The session.
+        id: i32,
+        /// As asked.
+        epoch: i32,
+        /// The next one.
+        expected: i32,
+    },
+    /// It named topics the other way so far.
+    #[error("fetch session {id} cannot switch between topic names and topic ids")]
+    TopicForm {
+        /// The session.
+        id: i32,
+    },
+}
+
+/// Epoch of a request without a session, or of the last one of a session.
+const FINAL_EPOCH: i32 = -1;
+/// Epoch of the request that starts a session.
+const INITIAL_EPOCH: i32 = 0;
+/// A session that was not used for this long gives way to any other (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
+const IDLE_MS: u64 = 120_000;
+/// After so many milliseconds a request reads idle partitions too. That is how their leader hears that a replica is still there, and a client of
+/// what wakes nobody: rights that are gone, records that were too old.
+const READ_ALL_MS: u64 = 250;
+/// Where requests come oftener, each reads its share of them once that is so many: thousands at once would hold up the records that it is for.
+const SLICE_MIN: usize = 128;
+
+/// The sessions of one node.
+#[derive(Debug)]
+pub struct FetchSessions {
+    slots_max: usize,
+    next_id: u64,
+    sessions: BTreeMap<i32, Session>,
+}
+
+#[derive(Debug)]
+struct Session {
+    epoch: i32,
+    by_id: bool,
+    by_replica: bool,
+    used: Tick,
+    next_place: u64,
+    places: BTreeMap<(TopicRef, i32), u64>,
+    /// Those that requests read, by place.
+    partitions: BTreeMap<u64, Remembered>,
+    /// The others. The number of a watch is its partition's place.
+    idle: BTreeMap<u64, (Remembered, Arc<Watch>)>,
+    /// Since when all of them have been read.
+    read_all: Tick,
+    /// When a request last read some of them because it was time, and the places that are left of that sweep.
+    swept: Tick,
+    unswept: Range<u64>,
+    waiter: Arc<Waiter>,
+}
+
+/// A request that waits would not hear of idle partitions any more.
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.waiter.wake();
+    }
+}
+
+/// One partition of a session, at its place in the order of reading.
+#[derive(Debug)]
+struct Remembered {
+    topic: TopicRef,
+    asked: RequestPartition,
+    /// High watermark and log start as last told; `None` where the next answer must name it whatever they are.
+    told: Option<(i64, i64)>,
+}
+
+impl Remembered {
+    fn wanted(&self) -> (TopicRef, RequestPartition) {
+        (self.topic.clone(), self.asked.clone())
+    }
+}
+
+impl FetchSessions {
+    /// No session yet, and room for `slots_max` (`max.incremental.fetch.session.cache.slots`). Numbers are drawn from `seed`.
+    pub fn new(slots_max: usize, seed: u64) -> FetchSessions {
+        FetchSessions { slots_max, next_id: seed, sessions: BTreeMap::new() }
+    }
+
+    /// Whether a request needs no session at all, so that [`FetchSessions`] need not be locked for it.
+    pub fn is_sessionless(request: &FetchRequest) -> bool {
+        request.session_id == 0 && request.session_epoch == FINAL_EPOCH
+    }
+
+    /// What a request asks for, its partitions taken out of it. `by_id`: whether its version names topics by id.
+    pub fn open(&mut self, now: Tick, request: &mut FetchRequest, by_id: bool) -> Result<FetchContext, SessionError> {
+        match request.session_epoch {
+            FINAL_EPOCH => {
+                self.sessions.remove(&request.session_id);
+                Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(request, by_id)))
+            }
+            INITIAL_EPOCH => {
+                self.sessions.remove(&request.session_id);
+                Ok(FetchContext::whole(FetchKind::Full, FetchSessions::wanted(request, by_id)))
+            }
+            _ => self.open_incremental(now, request, by_id),
+        }
+    }
+
+    /// The partitions that a request names itself, in its order.
+    pub fn wanted(request: &mut FetchRequest, by_id: bool) -> Vec<(TopicRef, RequestPartition)> {
+        let mut wanted = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
+        for topic in std::mem::take(&mut request.topics) {
+            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
+            wanted.extend(topic.partitions.into_iter().map(|partition| (name.clone(), partition)));
+        }
+        wanted
+    }
+
+    fn open_incremental(&mut self, now: Tick, request: &mut FetchRequest, by_id: bool) -> Result<FetchContext, SessionError> {
+        let id = request.session_id;
+        let session = self.sessions.get_mut(&id).ok_or(SessionError::NotFound { id })?;
+        if session.epoch != request.session_epoch {
+            return Err(SessionError::WrongEpoch { id, epoch: request.session_epoch, expected: session.epoch });
+        }
+        if session.by_id != by_id {
+            return Err(SessionError::TopicForm { id });
+        }
+        let added = FetchSessions::wanted(request, by_id);
+        let (count_before, is_sound) = (session.places.len(), is_sound(&added));
+        for (topic, partition) in added {
+            session.remember(topic, partition);
+        }
+        for topic in std::mem::take(&mut request.forgotten_topics_data) {
+            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
+            for partition in topic.partitions {
+                session.forget(&name, partition);
+            }
+        }
+        if session.places.is_empty() {
+            self.sessions.remove(&id);
+            return Ok(FetchContext::whole(FetchKind::Sessionless, Vec::new()));
+        }
+        session.used = now;
+        session.epoch = session.epoch.checked_add(1).unwrap_or(1);
+        let (context, grows) = (session.begin_round(now, id, request.max_wait_ms), count_before < session.places.len());
+        // Where it ends, this request is served yet; the next one starts over.
+        if !is_sound {
+            self.sessions.remove(&id);
+        } else if grows {
+            self.shrink(now);
+        }
+        Ok(context)
+    }
+
+    /// The session, unless it has ended or a later request has it.
+    fn session_of(&mut self, round: &Round) -> Option<&mut Session> {
+        self.sessions.get_mut(&round.id).filter(|session| session.epoch == round.epoch)
+    }
+
+    /// Adds to what a waiting request wants the idle partitions that have changed. Returns whether the session is still that request's.
+    pub fn add_changed(&mut self, round: &mut Round, wanted: &mut Vec<(TopicRef, RequestPartition)>) -> bool {
+        let Some(session) = self.session_of(round) else {
+            // What woke this one may have been meant for the later one.
+            round.waiter.wake();
+            return false;
+        };
+        for place in session.waiter.take_changed() {
+            if let Some((partition, watch)) = session.take_up(place) {
+                wanted.push(partition.wanted());
+                round.watches.push(watch);
+            }
+        }
+        round.has_idle = !session.idle.is_empty();
+        true
+    }
+
+    /// Sets aside those of a finished request's partitions that had nothing more for the reader, as `are_drained` says for each, and have not
+    /// changed since it came.
+    pub fn set_aside(&mut self, round: Round, are_drained: impl IntoIterator<Item = bool>) {
+        let Some(session) = self.session_of(&round) else { return };
+        for (watch, is_drained) in round.watches.into_iter().zip(are_drained) {
+            if is_drained
+                && !watch.has_changed()
+                && let Some(partition) = session.partitions.remove(&watch.number())
+            {
+                session.idle.insert(watch.number(), (partition, watch));
+            }
+        }
+    }
+
+    /// Ends a request: starts or brings forward its session, and leaves out of the answers what the client knows.
+    /// `asked` is what was wanted, in the order of `answers`. Sessions of replicas (`by_replica`) take the room of clients', never the other way
+    /// round. Returns the session's number, 0 for none.
+    pub fn finish(
+        &mut self,
+        now: Tick,
+        kind: FetchKind,
+        by_replica: bool,
+        asked: Vec<(TopicRef, RequestPartition)>,
+        answers: &mut Vec<(TopicRef, ResponsePartition)>,
+    ) -> i32 {
+        match kind {
+            FetchKind::Sessionless => 0,
+            FetchKind::Full => self.start(now, by_replica, asked, answers),
+            FetchKind::Incremental { id } => {
+                if let Some(session) = self.sessions.get_mut(&id) {
+                    answers.retain(|(topic, answer)| session.tell(topic, answer));
+                }
+                id
+            }
+        }
+    }
+
+    fn start(
+        &mut self,
+        now: Tick,
+        by_replica: bool,
+        asked: Vec<(TopicRef, RequestPartition)>,
+        answers: &[(TopicRef, ResponsePartition)],
+    ) -> i32 {
+        if asked.is_empty()
+            || !is_sound(&asked)
+            || FETCH_SESSION_PARTITIONS_MAX < asked.len()
+            || !self.free_slot(now, (by_replica, asked.len()))
+        {
+            return 0;
+        }
+        let by_id = asked.iter().any(|(topic, _)| matches!(topic, TopicRef::Id(_)));
+        let mut session = Session {
+            epoch: INITIAL_EPOCH + 1,
+            by_id,
+            by_replica,
+            used: now,
+            next_place: 0,
+            places: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            idle: BTreeMap::new(),
+            read_all: now,
+            swept: now,
+            unswept: 0..0,
+            waiter: Arc::default(),
+        };
+        for (topic, partition) in asked {
+            session.remember(topic, partition);
+        }
+        for (topic, answer) in answers {
+            session.tell(topic, answer);
+        }
+        let id = self.draw_id();
+        self.sessions.insert(id, session);
+        self.shrink(now);
+        if self.sessions.contains_key(&id) { id } else { 0 }
+    }
+
+    /// The session that was not used for longest, if that is long.
+    fn stale(&self, now: Tick) -> Option<i32> {
+        let oldest = self.sessions.iter().min_by_key(|(_, session)| session.used);
+        oldest.filter(|(_, session)| IDLE_MS <= now.ms_since(session.used)).map(|(id, _)| *id)
+    }
+
+    /// Whether there is a slot for one more of this worth, if need be in place of a stale session, or of one that is worth less.
+    fn free_slot(&mut self, now: Tick, worth: (bool, usize)) -> bool {
+        if self.sessions.len() < self.slots_max {
+            return true;
+        }
+        let least = self.sessions.iter().min_by_key(|(_, session)| session.worth());
+        let less = least.filter(|(_, session)| session.worth() < worth).map(|(id, _)| *id);
+        self.stale(now).or(less).is_some_and(|id| self.sessions.remove(&id).is_some())
+    }
+
+    /// Ends sessions while they have too many partitions together: stale ones, then clients' before replicas', the largest and latest first. So
+    /// a few that ask for much keep nobody else out.
+    fn shrink(&mut self, now: Tick) {
+        while FETCH_SESSION_PARTITIONS_MAX < self.sessions.values().map(|session| session.places.len()).sum() {
+            let largest = self.sessions.iter().max_by_key(|(_, session)| (!session.by_replica, session.places.len(), session.used));
+            let Some(id) = self.stale(now).or(largest.map(|(id, _)| *id)) else { return };
+            self.sessions.remove(&id);
+        }
+    }
+
+    /// A number above 0 that no session has and that nobody can guess from another (a step of SplitMix64).
+    fn draw_id(&mut self) -> i32 {
+        loop {
+            self.next_id = self.next_id.wrapping_add(0x9e37_79b9_7f4a_7c15);
+            let mut mixed = self.next_id;
+            mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+            mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+            let id = ((mixed ^ (mixed >> 31)) & 0x7fff_ffff) as i32;
+            if 0 < id && !self.sessions.contains_key(&id) {
+                return id;
+            }
+        }
+    }
+}
+
+impl Session {
+    /// What counts where not all sessions have room: replicas first, then how much asking is saved (Kafka's `EvictableKey`).
+    fn worth(&self) -> (bool, usize) {
+        (self.by_replica, self.places.len())
+    }
+
+    /// What the request is about that has just come.
+    fn begin_round(&mut self, now: Tick, id: i32, wait_ms: i32) -> FetchContext {
+        // Operators keep a replica's wait well below the lag that it may have, however short that is.
+        let read_all_ms = if self.by_replica { READ_ALL_MS.min(u64::try_from(wait_ms / 2).unwrap_or(0)) } else { READ_ALL_MS };
+        let mut places = self.waiter.take_changed();
+        places.extend(self.sweep(now, read_all_ms));
+        for place in places {
+            self.take_up(place);
+        }
+        let watches = self.partitions.keys().map(|place| self.waiter.watch(*place)).collect();
+        let round = Round {
+            id,
+            epoch: self.epoch,
+            waiter: Arc::clone(&self.waiter),
+            watches,
+            has_idle: !self.idle.is_empty(),
+            read_all: self.read_all,
+        };
+        let wanted = self.partitions.values().map(Remembered::wanted).collect();
+        FetchContext { kind: FetchKind::Incremental { id }, wanted, round: Some(round) }
+    }
+
+    /// The places of the idle partitions whose turn it is, so that each is read once in `every_ms`.
+    fn sweep(&mut self, now: Tick, every_ms: u64) -> Vec<u64> {
+        let passed_ms = now.ms_since(self.swept);
+        if self.idle.is_empty() || every_ms <= passed_ms {
+            (self.swept, self.read_all) = (now, now);
+            return self.idle.keys().copied().collect();
+        }
+        let count = usize::try_from((self.places.len() as u64 * passed_ms).div_ceil(every_ms)).unwrap_or(usize::MAX);
+        if count < SLICE_MIN {
+            return Vec::new();
+        }
+        let mut places: Vec<u64> = self.idle.range(self.unswept.clone()).map(|(place, _)| *place).take(count).collect();
+        if places.len() < count {
+            // A sweep ends where the order did at its start: partitions with records get new places, and it would never come behind them.
+            self.unswept = 0..self.next_place;
+            places.extend(self.idle.keys().take(count - places.len()));
+        }
+        self.unswept.start = places.last().map_or(0, |last| last + 1);
+        self.read_all = self.read_all.plus_ms(now.ms_since(self.read_all).saturating_sub(every_ms));
+        self.swept = now;
+        places
+    }
+
+    /// Has requests read the partition at that place again, if it was idle.
+    fn take_up(&mut self, place: u64) -> Option<(&Remembered, Arc<Watch>)> {
+        let (partition, watch) = self.idle.remove(&place)?;
+        Some((self.partitions.entry(place).or_insert(partition), watch))
+    }
+
+    /// Adds a partition at the end of the order, or changes what is asked of one that is there.
+    fn remember(&mut self, topic: TopicRef, asked: RequestPartition) {
+        let key = (topic, asked.partition);
+        let place = self.places.get(&key).copied().inspect(|place| _ = self.take_up(*place));
+        match place.and_then(|place| self.partitions.get_mut(&place)) {
+            Some(partition) => partition.asked = asked,
+            None => {
+                let topic = key.0.clone();
+                self.places.insert(key, self.next_place);
+                self.partitions.insert(self.next_place, Remembered { topic, asked, told: None });
+                self.next_place += 1;
+            }
+        }
+    }
+
+    fn forget(&mut self, topic: &TopicRef, partition: i32) {
+        if let Some(place) = self.places.remove(&(topic.clone(), partition)) {
+            self.partitions.remove(&place);
+            self.idle.remove(&place);
+        }
+    }
+
+    /// Notes what an answer says, and whether it says anything new. A partition with records goes to the end of the order,
+    /// so that no partition starves the others of the request's byte limit.
+    fn tell(&mut self, topic: &TopicRef, answer: &ResponsePartition) -> bool {
+        let Some(place) = self.places.get_mut(&(topic.clone(), answer.partition_index)) else { return true };
+        let Some(partition) = self.partitions.get_mut(place) else { return true };
+        let now = (answer.high_watermark, answer.log_start_offset);
+        let records = has_records(answer);
+        let error = answer.error_code != 0;
+        let says_more = 0 <= answer.preferred_read_replica || 0 <= answer.diverging_epoch.epoch;
+        let news = records || error || says_more || partition.told != Some(now);
+        // An error is told again until it is over, and so is that it is over.
+        partition.told = (!error).then_some(now);
+        if records && let Some(partition) = self.partitions.remove(place) {
+            *place = self.next_place;
+            self.next_place += 1;
+            self.partitions.insert(*place, partition);
+        }
+        news
+    }
+}
+
+/// Whether all names could be those of topics: others are not worth remembering, and may be as long as a frame.
+fn is_sound(asked: &[(TopicRef, RequestPartition)]) -> bool {
+    asked.iter().all(|(topic, _)| match topic {
+        TopicRef::Name(name) => name.len() <= TOPIC_NAME_LEN_MAX,
+        TopicRef::Id(_) => true,
+    })
+}
+
+fn has_records(answer: &ResponsePartition) -> bool {
+    use crate::wire::codec::Records;
+    match &answer.records {
+        Records::Null => false,
+        Records::Here(bytes) => !bytes.is_empty(),
+        Records::Elsewhere { bytes_len, .. } => 0 < *bytes_len,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::storage::watch::Watches;
+    use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestTopic};
+    use crate::wire::codec::Records;
+
+    const T0: Tick = Tick::from_ms(1000);
+    const T1: Tick = Tick::from_ms(1001);
+
+    fn request(id: i32, epoch: i32, partitions: &[(i32, i64)]) -> FetchRequest {
+        let partitions = partitions.iter().map(|(partition, offset)| RequestPartition {
+            partition: *partition,
+            fetch_offset: *offset,
+            ..RequestPartition::default()
+        });
+        let topic = RequestTopic { topic: "t".into(), partitions: partitions.collect(), ..RequestTopic::default() };
+        let topics = if topic.partitions.is_empty() { Vec::new() } else { vec![topic] };
+        FetchRequest { session_id: id, session_epoch: epoch, topics, ..FetchRequest::default() }
+    }
+
+    fn forgetting(id: i32, epoch: i32, partition: i32) -> FetchRequest {
+        let gone = RequestForgottenTopicsData { topic: "t".into(), partitions: vec![partition], ..RequestForgottenTopicsData::default() };
+        FetchRequest { forgotten_topics_data: vec![gone], ..request(id, epoch, &[]) }
+    }
+
+    /// Opens and finishes: each partition is answered with the high watermark `ends` has for it, and records where `full` says so.
+    fn fetch(sessions: &mut FetchSessions, mut asked: FetchRequest, ends: &[i64], full: &[i32]) -> Result<(i32, Vec<i32>), SessionError> {
+        let context = sessions.open(T0, &mut asked, false)?;
+        let mut answers: Vec<_> = context
+            .wanted
+            .iter()
+            .map(|(topic, partition)| {
+                let end = ends[partition.partition as usize];
+                let answer = ResponsePartition {
+                    partition_index: partition.partition,
+                    high_watermark: end,
+                    error_code: if end < 0 { 3 } else { 0 },
+                    records: if full.contains(&partition.partition) { Records::Here(vec![1].into()) } else { Records::EMPTY },
+                    ..ResponsePartition::default()
+                };
+                (topic.clone(), answer)
+            })
+            .collect();
+        let id = sessions.finish(T0, context.kind, false, context.wanted, &mut answers);
+        Ok((id, answers.iter().map(|(_, answer)| answer.partition_index).collect()))
+    }
+
+    /// The number of the session that a full request gets.
+    fn start(sessions: &mut FetchSessions, now: Tick, by_replica: bool, mut asked: FetchRequest) -> i32 {
+        let context = sessions.open(now, &mut asked, false).expect("opens");
+        sessions.finish(now, context.kind, by_replica, context.wanted, &mut Vec::new())
+    }
+
+    #[test]
+    fn an_incremental_answer_names_what_changed() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let (id, told) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[0, 5, 0], &[1]).expect("starts");
+        assert_eq!((0 < id, told), (true, vec![0, 1, 2]));
+        assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[0, 5, 0], &[1]), Ok((id, vec![1])), "records still wait");
+        assert_eq!(fetch(&mut sessions, request(id, 2, &[(1, 5)]), &[0, 5, 0], &[]), Ok((id, vec![])));
+        assert_eq!(fetch(&mut sessions, request(id, 3, &[]), &[0, 5, 9], &[]), Ok((id, vec![2])), "a high watermark moved");
+        assert_eq!(fetch(&mut sessions, forgetting(id, 4, 2), &[0, 5, 10], &[]), Ok((id, vec![])));
+    }
+
+    #[test]
+    fn an_error_is_told_until_it_is_over_and_then_that_it_is() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[-1], &[]).expect("starts");
+        assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[-1], &[]), Ok((id, vec![0])));
+        assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), Ok((id, vec![0])));
+        assert_eq!(fetch(&mut sessions, request(id, 3, &[]), &[0], &[]), Ok((id, vec![])));
+    }
+
+    #[test]
+    fn a_partition_that_was_read_goes_last() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[1, 1, 1], &[0]).expect("starts");
+        let context = sessions.open(T0, &mut request(id, 1, &[]), false).expect("goes on");
+        let order: Vec<i32> = context.wanted.iter().map(|(_, partition)| partition.partition).collect();
+        assert_eq!(order, [1, 2, 0]);
+    }
+
+    /// A session of three partitions that never have records.
+    struct Drained {
+        sessions: FetchSessions,
+        id: i32,
+        epoch: i32,
+        partitions: Vec<Watches>,
+    }
+
+    impl Drained {
+        fn new() -> Drained {
+            Drained::of(3)
+        }
+
+        fn of(count: i32) -> Drained {
+            let (mut sessions, all) = (FetchSessions::new(10, 1), Vec::from_iter((0..count).map(|partition| (partition, 0))));
+            let (id, _) = fetch(&mut sessions, request(0, 0, &all), &vec![0; all.len()], &[]).expect("starts");
+            let mut drained = Drained { sessions, id, epoch: 0, partitions: all.iter().map(|_| Watches::default()).collect() };
+            assert_eq!(drained.read(T0, &[]), Vec::from_iter(0..count));
+            drained
+        }
+
+        fn open(&mut self, now: Tick, named: &[(i32, i64)]) -> (Round, Vec<(TopicRef, RequestPartition)>) {
+            self.epoch += 1;
+            let context = self.sessions.open(now, &mut request(self.id, self.epoch, named), false).expect("goes on");
+            let round = context.round.expect("is incremental");
+            for ((_, asked), watch) in context.wanted.iter().zip(&round.watches) {
+                self.partitions[asked.partition as usize].add(watch);
+            }
+            (round, context.wanted)
+        }
+
+        /// The partitions that one request reads.
+        fn read(&mut self, now: Tick, named: &[(i32, i64)]) -> Vec<i32> {
+            let (round, wanted) = self.open(now, named);
+            self.sessions.set_aside(round, std::iter::repeat(true));
+            wanted.iter().map(|(_, asked)| asked.partition).collect()
+        }
+    }
+
+    #[test]
+    fn idle_partitions_are_read_when_they_change_when_they_are_named_and_now_and_then() {
+        let mut session = Drained::new();
+        assert!(session.read(T0, &[]).is_empty());
+        session.partitions[2].mark();
+        assert_eq!(session.read(T0, &[(0, 7)]), [0, 2]);
+        assert!(session.read(T0.plus_ms(READ_ALL_MS - 1), &[]).is_empty());
+        assert_eq!(session.read(T0.plus_ms(READ_ALL_MS), &[]), [0, 1, 2]);
+        assert!(session.read(T0.plus_ms(READ_ALL_MS), &[]).is_empty());
+    }
+
+    #[test]
+    fn thousands_of_idle_partitions_are_read_in_slices_and_as_often() {
+        for step_ms in [1, 7, 100, READ_ALL_MS - 1] {
+            let (mut session, mut last_ms) = (Drained::of(2_000), vec![0; 2_000]);
+            for now_ms in (1..).map(|step| step * step_ms).take_while(|ms| *ms < 4 * READ_ALL_MS) {
+                let read = session.read(T0.plus_ms(now_ms), &[]);
+                assert!(read.len() <= SLICE_MIN + 8 * step_ms as usize, "{} at once, every {step_ms} ms", read.len());
+                read.into_iter().for_each(|partition| last_ms[partition as usize] = now_ms);
+                assert!(last_ms.iter().all(|last_ms| now_ms - last_ms <= READ_ALL_MS + 20), "at {now_ms}, every {step_ms} ms");
+            }
+        }
+    }
+
+    #[test]
+    fn a_replica_that_waits_shortly_is_heard_of_as_often() {
+        let Drained { mut sessions, id, .. } = Drained::new();
+        sessions.sessions.get_mut(&id).expect("is there").by_replica = true;
+        let context = sessions.open(T0.plus_ms(10), &mut FetchRequest { max_wait_ms: 20, ..request(id, 2, &[]) }, false);
+        assert_eq!(context.expect("goes on").wanted.len(), 3);
+    }
+
+    #[test]
+    fn what_changes_while_a_request_waits_is_read_by_it_and_by_the_next() {
+        let mut session = Drained::new();
+        let (mut round, mut wanted) = session.open(T0, &[(0, 0)]);
+        session.partitions[..2].iter_mut().for_each(Watches::wake);
+        assert!(session.sessions.add_changed(&mut round, &mut wanted));
+        assert_eq!(wanted.iter().map(|(_, asked)| asked.partition).collect::<Vec<_>>(), [0, 1]);
+        session.sessions.set_aside(round, [true; 2]);
+        assert_eq!(session.read(T0, &[]), [0, 1]);
+        // As when their topic is deleted: nothing is left to wait for.
+        let (mut round, mut wanted) = session.open(T0, &[]);
+        session.partitions.iter_mut().for_each(Watches::wake);
+        assert!(round.has_idle && session.sessions.add_changed(&mut round, &mut wanted));
+        assert!(!round.has_idle);
+    }
+
+    #[test]
+    fn a_request_that_was_overtaken_sets_nothing_aside() {
+        let mut session = Drained::new();
+        let (mut early, mut wanted) = session.open(T0, &[(0, 9)]);
+        session.open(T0, &[(0, 0)]);
+        assert!(!session.sessions.add_changed(&mut early, &mut wanted));
+        session.sessions.set_aside(early, [true]);
+        assert_eq!(session.read(T0, &[]), [0]);
+    }
+
+    #[test]
+    fn what_cannot_go_on() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0], &[]).expect("starts");
+        let wrong = |epoch| Err(SessionError::WrongEpoch { id, epoch, expected: 1 });
+        assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), wrong(2));
+        assert_eq!(fetch(&mut sessions, request(id, -2, &[]), &[0], &[]), wrong(-2));
+        assert_eq!(fetch(&mut sessions, request(0, 5, &[]), &[0], &[]), Err(SessionError::NotFound { id: 0 }));
+        assert_eq!(sessions.open(T0, &mut request(id, 1, &[]), true).err(), Some(SessionError::TopicForm { id }));
+        assert_eq!(fetch(&mut sessions, request(id, -1, &[]), &[0], &[]), Ok((0, vec![])), "closed");
+        assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[0], &[]), Err(SessionError::NotFound { id }));
+    }
+
+    #[test]
+    fn forgetting_everything_ends_the_session() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0], &[]).expect("starts");
+        assert_eq!(fetch(&mut sessions, forgetting(id, 1, 0), &[0], &[]), Ok((0, vec![])));
+        assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), Err(SessionError::NotFound { id }));
+    }
+
+    #[test]
+    fn a_full_cache_gives_way_to_larger_sessions_and_from_idle_ones() {
+        let mut sessions = FetchSessions::new(1, 1);
+        let (small, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]).expect("starts");
+        assert_eq!(fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]), Ok((0, vec![0])), "no larger than the other");
+        let (large, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
+        assert!(0 < large && large != small);
+        assert_eq!(fetch(&mut sessions, request(small, 1, &[]), &[0, 0], &[]), Err(SessionError::NotFound { id: small }));
+        assert!(0 < start(&mut sessions, T0.plus_ms(IDLE_MS), false, request(0, 0, &[(0, 0)])));
+        assert_eq!(sessions.sessions.len(), 1);
+    }
+
+    #[test]
+    fn sessions_do_not_grow_without_end() {
+        let mut sessions = FetchSessions::new(10, 1);
+        let many: Vec<(i32, i64)> = (0..300_000).map(|partition| (partition, 0)).collect();
+        let (first, second) =
+            (start(&mut sessions, T0, false, request(0, 0, &many)), start(&mut sessions, T1, false, request(0, 0, &many)));
+        assert!(0 < first && second == 0, "the second has no room");
+        let small = start(&mut sessions, T0, false, request(0, 0, &[(0, 0)]));
+        assert!(sessions.open(T1, &mut request(small, 1, &many), false).is_ok());
+        assert_eq!(sessions.open(T1, &mut request(small, 2, &[]), false).err(), Some(SessionError::NotFound { id: small }));
+        let mut long = request(0, 0, &[(0, 0)]);
+        long.topics[0].topic = "x".repeat(TOPIC_NAME_LEN_MAX + 1);
+        assert_eq!(start(&mut sessions, T0, false, long), 0, "no topic has such a name");
+    }
+
+    #[test]
+    fn who_asks_for_most_partitions_keeps_nobody_out() {
+        let all: Vec<(i32, i64)> = (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
+        let (few, most) = (&all[..2], &all[1..]);
+        // When, whether a replica asks, and for what.
+        for (now, by_replica, wanted) in [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)] {
+            let mut sessions = FetchSessions::new(10, 1);
+            assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
+            assert_ne!(start(&mut sessions, now, by_replica, request(0, 0, wanted)), 0);
+            assert_eq!(sessions.sessions.len(), 1);
+        }
+        let mut sessions = FetchSessions::new(10, 1);
+        let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
+        assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
+        assert!(sessions.open(T1, &mut request(replica, 1, few), false).is_ok());
+        assert_eq!(sessions.sessions.keys().collect::<Vec<_>>(), [&replica], "it has grown, at the cost of the client");
+    }
+
+    #[test]
+    fn a_replica_has_room_before_clients() {
+        let mut sessions = FetchSessions::new(1, 1);
+        let (client, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
+        let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
+        assert!(0 < replica && replica != client);
+        assert_eq!(fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]), Ok((0, vec![0, 1])), "no room for a client");
+        assert!(sessions.open(T0, &mut request(replica, 1, &[]), false).is_ok());
+    }
+}

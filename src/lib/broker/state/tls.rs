@@ -1,0 +1,180 @@
+//! TLS on a listener for clients: what is set about it (`ssl.keystore.location` and the like) as the two sides of a handshake need it, and who a
+//! client is by its certificate. Must never know what is said under it.
+
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Arc, Mutex};
+
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+
+use crate::access::{Password, SubjectRules, subject_of};
+use crate::broker::config::listeners::{CLIENTS, OWN, set};
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::telemetry::notices::{Notice, Notices};
+use crate::client::security::trust::{self, Signed, Trusted};
+use crate::client::security::{KeyStore, StoreSource, TrustStore, bad};
+use crate::config::Settings;
+
+const TRUSTED: &str = "ssl.truststore.location";
+
+/// How clients are to speak TLS.
+pub struct Tls {
+    settings: Settings,
+    rules: SubjectRules,
+    /// When key store and trust store were written, and what was made of them.
+    made: Mutex<(Written, Arc<ServerConfig>)>,
+}
+
+impl Tls {
+    /// What a listener was started with; [`OWN`] is among it.
+    pub fn read(settings: Settings) -> io::Result<Tls> {
+        for name in ["ssl.keystore.type", "ssl.truststore.type"] {
+            if set(&settings, name).is_some_and(|kind| !StoreSource::is_kind(kind)) {
+                return Err(bad("unsupported store type; expected PEM, PKCS12 or JKS", name));
+            }
+        }
+        let rules = SubjectRules::read(set(&settings, "ssl.principal.mapping.rules").unwrap_or("DEFAULT"));
+        let rules = rules.map_err(|error| bad(error, "ssl.principal.mapping.rules"))?;
+        let made = Mutex::new((written(&settings), server_config(&settings)?));
+        Ok(Tls { settings, rules, made })
+    }
+
+    /// Whether clients are asked for certificates.
+    pub fn asks_clients(&self) -> bool {
+        set(&self.settings, CLIENTS).is_some_and(|asked| asked.trim() != "none")
+    }
+
+    /// The present certificates. Renewed ones are taken without a start; until they can be used those before serve on.
+    pub(crate) fn config(&self, notices: &Notices) -> Arc<ServerConfig> {
+        let mut made = self.made.locked();
+        let now = written(&self.settings);
+        if now != made.0 {
+            match server_config(&self.settings) {
+                Ok(config) => *made = (now, config),
+                // Once for each state of the files: next year's may fail in the same words.
+                Err(error) => notices.log_once_per(format!("renewal {now:?}"), &Notice::Renewal(error)),
+            }
+        }
+        Arc::clone(&made.1)
+    }
+
+    /// The user that a certificate is for; `None` where no rule makes one of it.
+    pub fn user_of(&self, certificate: &[u8]) -> Option<String> {
+        // Between nodes no name stands for ANONYMOUS.
+        self.rules.user_of(&subject_of(certificate)?).filter(|user| !user.is_empty())
+    }
+}
+
+/// Of each file its inode, its length, and when the inode was changed. The time of modification is whatever somebody sets: images give all
+/// files the same.
+type Written = [Option<(u64, u64, i64, i64)>; 2];
+
+fn written(settings: &Settings) -> Written {
+    let stamp = |file: std::fs::Metadata| (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+    [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).map(stamp).ok())
+}
+
+fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
+    let own = set(settings, OWN).ok_or_else(|| bad("this config is required", OWN))?;
+    let file = |path: &str| Some(StoreSource::File(path.to_owned()));
+    let password = |name| set(settings, name).map(Password::new);
+    let builder = ServerConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| bad(error, "TLS"))?;
+    let asked = set(settings, CLIENTS).unwrap_or("none");
+    let builder = match asked {
+        "none" => builder.with_no_client_auth(),
+        asked => {
+            let trusted =
+                set(settings, TRUSTED).ok_or_else(|| bad(format!("set {TRUSTED} to the CAs that sign client certificates"), CLIENTS))?;
+            let trusted = TrustStore { source: file(trusted), password: password("ssl.truststore.password") }.read()?;
+            let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.authorities), trust::provider()).build().ok();
+            let (subjects, is_required) = (trusted.subjects(), asked != "requested");
+            builder.with_client_cert_verifier(Arc::new(Clients { trusted, chains, subjects, is_required }))
+        }
+    };
+    let store =
+        KeyStore { source: file(own), key: None, password: password("ssl.keystore.password"), key_password: password("ssl.key.password") };
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(store.read()?.expect("it has a source"))));
+    if asked != "none" {
+        // Who resumes a session shows no certificate, so one that has expired would be good for ever.
+        (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    }
+    Ok(Arc::new(config))
+}
+
+/// Whose certificates are believed.
+#[derive(Debug)]
+struct Clients {
+    trusted: Trusted,
+    /// None where no authority is among them.
+    chains: Option<Arc<dyn ClientCertVerifier>>,
+    subjects: Vec<DistinguishedName>,
+    /// Whether who shows none is sent away.
+    is_required: bool,
+}
+
+impl ClientCertVerifier for Clients {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_required
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.subjects
+    }
+
+    fn verify_client_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let by_chain = || self.chains.as_ref().ok_or(CertificateError::UnknownIssuer)?.verify_client_cert(shown, between, now).map(drop);
+        self.trusted.verify(shown, now, by_chain).map(|()| ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(&self, message: &[u8], shown: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Signed {
+        trust::verify_tls12(message, shown, signed)
+    }
+
+    fn verify_tls13_signature(&self, message: &[u8], shown: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Signed {
+        trust::verify_tls13(message, shown, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        trust::algorithms().supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_replaced_by_one_of_the_same_time_is_another() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [old, new] = ["old", "new"].map(|name| folder.path().join(name));
+        for path in [&old, &new] {
+            std::fs::File::create(path).and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("is made");
+        }
+        let settings = Settings::from([(TRUSTED.to_owned(), old.display().to_string())]);
+        let before = written(&settings);
+        std::fs::rename(&new, &old).expect("is replaced");
+        assert_ne!(written(&settings), before);
+    }
+
+    #[test]
+    fn sessions_are_not_resumed_where_a_certificate_says_who_a_client_is() {
+        let pem = |name: &str| format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let own = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&own, ["localhost-key", "localhost"].map(|name| std::fs::read(pem(name)).expect("reads")).concat()).expect("writes");
+        for (asked, resumes) in [("none", true), ("requested", false), ("required", false)] {
+            let settings = [(CLIENTS, asked.to_owned()), (TRUSTED, pem("ca")), (OWN, own.path().display().to_string())];
+            let config = server_config(&settings.map(|(key, value)| (key.to_owned(), value)).into()).expect("is made");
+            assert_eq!(config.session_storage.can_cache() || config.ticketer.enabled(), resumes, "{asked}");
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! What becomes of work on logs that fails: the operator is told once of each cause, and the disk's own errors are counted.
+//! Owns when such errors go on; must never know what the node does then.
+
+use std::collections::HashMap;
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Instant;
+
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::runtime::supervisor::Supervisor;
+use crate::broker::telemetry::incidents::Incident;
+use crate::broker::telemetry::notices::{FileWork, Notice, Notices, Work};
+use crate::log::{LogError, partition_of};
+use crate::os::{FileSlice, is_of_disk};
+use crate::types::{Offset, TopicPartition, limits};
+
+/// Those of a node.
+#[derive(Debug)]
+pub struct Faults {
+    notices: Arc<Notices>,
+    errors: Mutex<Errors>,
+    supervisor: Supervisor,
+}
+
+impl Faults {
+    /// None so far; they will be told there.
+    pub fn new(notices: Arc<Notices>) -> Faults {
+        Faults { notices, errors: Mutex::default(), supervisor: Supervisor::default() }
+    }
+
+    /// Handles panics of storage jobs.
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.supervisor
+    }
+
+    fn errors(&self) -> MutexGuard<'_, Errors> {
+        self.errors.locked()
+    }
+
+    /// The system has refused work on a log. Each cause is told once: it mostly holds for all partitions, and there may be thousands.
+    pub(crate) fn failed(&self, tp: &TopicPartition, what: Work, why: &io::Error) {
+        self.count(tp, why);
+        self.notices.log_once_per(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
+    }
+
+    /// The same of work for which nobody waits.
+    pub(crate) fn file_failed(&self, what: FileWork, why: &dyn std::error::Error) {
+        let cause = why.source().and_then(|source| source.downcast_ref()).map(cause_of).unwrap_or_default();
+        self.notices.log_once_per(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
+    }
+
+    /// Records that were found for an answer could not be put into it. Only the disk's own errors are told: the connection may have broken, or the
+    /// log may have been cut meanwhile.
+    pub fn unsent(&self, records: &FileSlice, source: io::Error) {
+        if is_of_disk(&source) {
+            let path = records.file.path().unwrap_or_default();
+            path.parent().and_then(partition_of).iter().for_each(|tp| self.count(tp, &source));
+            self.file_failed(FileWork::Send, &LogError::Io { path, source });
+        }
+    }
+
+    /// Counts a failure that a partition's clients feel, whether or not it is told.
+    pub fn count(&self, tp: &TopicPartition, why: &io::Error) {
+        self.errors().note(tp, why, Instant::now());
+    }
+
+    /// The partitions for which the disk has given errors for some time, and lately.
+    pub fn erring(&self) -> Vec<TopicPartition> {
+        self.errors().going_on(Instant::now())
+    }
+
+    /// Told of the first partition alone: the node has to start again in any case.
+    pub fn poisoned(&self, tp: &TopicPartition, why: String) {
+        self.notices.log_once_per("poisoned".to_owned(), &Notice::Poisoned { tp: tp.clone(), why });
+    }
+
+    /// A follower's log ends `at` a batch that it does not take. Told once of a partition, wherever that happens next.
+    pub fn came_damaged(&self, tp: &TopicPartition, at: Offset) {
+        self.notices.log_once_per(format!("damaged {tp}"), &Notice::CameDamaged { tp: tp.clone(), at });
+    }
+
+    /// A follower has thrown these offsets away; it had known those before `committed` to be committed.
+    pub fn cut(&self, tp: &TopicPartition, cut: Range<Offset>, committed: Offset) {
+        let tp = tp.clone();
+        self.notices.log_incident(&if cut.start < committed {
+            Incident::CutCommitted { tp, cut, committed }
+        } else {
+            Incident::Cut { tp, cut }
+        });
+    }
+}
+
+fn cause_of(error: &io::Error) -> String {
+    format!("{:?} {:?}", error.kind(), error.raw_os_error())
+}
+
+/// The errors that the disk itself has given lately, by partition.
+#[derive(Debug, Default)]
+struct Errors(HashMap<TopicPartition, Streak>);
+
+/// Errors that came one soon after the other.
+#[derive(Clone, Copy, Debug)]
+struct Streak {
+    first: Instant,
+    last: Instant,
+}
+
+impl Streak {
+    fn is_long(self) -> bool {
+        self.first + limits::DISK_ERRORS_FOR <= self.last
+    }
+
+    fn is_over(self, now: Instant) -> bool {
+        self.last + if self.is_long() { limits::DISK_ERRORS_OVER_AFTER } else { limits::DISK_ERRORS_APART_MAX } <= now
+    }
+}
+
+impl Errors {
+    /// Counts an error, if it is the disk's own. What is lacking, or is forbidden, may be so on all nodes alike.
+    fn note(&mut self, tp: &TopicPartition, error: &io::Error, now: Instant) {
+        if is_of_disk(error) {
+            let first = self.0.get(tp).filter(|streak| !streak.is_over(now)).map_or(now, |streak| streak.first);
+            self.0.insert(tp.clone(), Streak { first, last: now });
+        }
+    }
+
+    /// The partitions for which they have gone on for some time, and are not over.
+    fn going_on(&mut self, now: Instant) -> Vec<TopicPartition> {
+        self.0.retain(|_, streak| !streak.is_over(now));
+        self.0.iter().filter(|(_, streak)| streak.is_long()).map(|(tp, _)| tp.clone()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use nix::errno::Errno;
+
+    use super::*;
+
+    #[test]
+    fn only_errors_of_the_disk_that_go_on_count() {
+        let (began, tp) = (Instant::now(), TopicPartition::parse("t-0").expect("a name"));
+        for (errno, seconds, asked_at, go_on) in [
+            (Errno::EIO, &[0, 1, 2][..], 3, false),
+            (Errno::EIO, &[0, 2, 4], 18, true),
+            (Errno::EIO, &[0, 2, 4], 19, false),
+            (Errno::EIO, &[0, 2, 4, 18], 19, true),
+            (Errno::EIO, &[0, 3, 6, 9], 9, false),
+            (Errno::EMFILE, &[0, 2, 4], 4, false),
+        ] {
+            let (mut errors, at) = (Errors::default(), |second: u64| began + Duration::from_secs(second));
+            seconds.iter().for_each(|second| errors.note(&tp, &errno.into(), at(*second)));
+            assert_eq!(errors.going_on(at(asked_at)).contains(&tp), go_on, "{errno} at {seconds:?}, asked at {asked_at}");
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! The partitions of this node and the disk under them. Never talks to another node.
+
+pub mod disk;
+pub mod faults;
+pub mod flushes;
+pub mod isr_proposals;
+pub mod partition;
+pub mod partitions;
+pub mod replication;
+pub mod watch;
+
+/// The internal topic that stores consumer groups and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The internal topic that stores transaction state.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";

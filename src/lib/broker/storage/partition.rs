@@ -1,0 +1,439 @@
+//! One partition on this broker: the partition driver behind a mutex, and the requests that wait for it.
+//!
+//! Requests call the driver inline on their own task. Slow work, such as a flush, runs without the lock and takes it again to apply its
+//! result. A panic under the lock takes the partition offline and stops the node.
+
+mod maintenance;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+
+use bytes::Bytes;
+use tokio::sync::{Notify, oneshot};
+
+use crate::broker::runtime::lock::poisoned;
+use crate::broker::runtime::supervisor::Supervisor;
+use crate::broker::telemetry::notices::Work;
+use crate::log::{AppendError, Log, LogConfig, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard};
+use crate::partition::{AppendParams, Driver, IsrProposal, Observer, StorageEvent};
+use crate::replica::{Acks, Assignment, CopyAsk, IsrAnswer, Outcome, Refusal, Replica, Ticket};
+use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
+use crate::wire::records::{BatchHeader, ProducerStamp};
+
+use super::faults::Faults;
+use super::isr_proposals::IsrProposals;
+use super::watch::{Watch, Watches};
+
+pub use crate::partition::{
+    Copied, CopyError, Copying, DeleteRecordsError, Heard, Isolation, Look, Marks, PartitionReadError, ReadAsk, ReadGot, Reader,
+    WriteError, Written,
+};
+
+/// One partition replica on this broker.
+#[derive(Debug)]
+pub struct Partition {
+    tp: TopicPartition,
+    topic_id: TopicId,
+    driver: Mutex<Driver<BrokerObserver>>,
+    /// Outside the driver's lock, so that batches are validated without it.
+    rules: RwLock<Arc<ValidateRules>>,
+    /// Wakes the task that flushes the closed segments of all partitions.
+    rolled: Arc<Notify>,
+    /// See [`Partition::flush_turn`].
+    flushing: tokio::sync::Mutex<()>,
+    supervisor: Supervisor,
+}
+
+impl Partition {
+    /// Wraps an open log. `rolled` is notified when closed segments need a flush; `faults` receives storage errors.
+    pub(super) fn new(log: Log, replica: Replica, proposals: Arc<IsrProposals>, rolled: Arc<Notify>, faults: Arc<Faults>) -> Partition {
+        let (consumers, followers) = (Watches::default(), Watches::default());
+        let supervisor = faults.supervisor().clone();
+        let observer = BrokerObserver { consumers, followers, producers: BTreeMap::new(), last_ticket: 0, proposals, faults };
+        Partition {
+            tp: log.tp().clone(),
+            topic_id: log.topic_id(),
+            rules: RwLock::new(Arc::new(log.config().rules(true))),
+            driver: Mutex::new(Driver::new(log, replica, observer)),
+            rolled,
+            flushing: tokio::sync::Mutex::default(),
+            supervisor,
+        }
+    }
+
+    /// Returns the topic name and partition index.
+    pub fn tp(&self) -> &TopicPartition {
+        &self.tp
+    }
+
+    /// Returns the topic id.
+    pub fn topic_id(&self) -> TopicId {
+        self.topic_id
+    }
+
+    /// Returns the config for validating produced batches.
+    pub fn rules(&self) -> Arc<ValidateRules> {
+        Arc::clone(&self.rules.read().unwrap_or_else(poisoned))
+    }
+
+    /// Appends a validated batch.
+    pub fn append(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+        self.append_under(None, batch, acks, tick, now)
+    }
+
+    /// Like [`Partition::append`], but fails if `epoch` is set and is not the current leader epoch.
+    pub fn append_under(
+        self: &Arc<Self>,
+        epoch: Option<LeaderEpoch>,
+        batch: &ValidBatch,
+        acks: Acks,
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<Written, WriteError> {
+        self.append_with(batch, AppendParams { epoch, acks, may_buffer: false }, tick, now)
+    }
+
+    /// Like [`Partition::append`], but may buffer the batch to write it together with the following ones.
+    /// No response may be sent until [`Partition::publish`] has succeeded.
+    #[doc(alias = "append_buffered")]
+    pub fn gather(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+        self.append_with(batch, AppendParams { epoch: None, acks, may_buffer: true }, tick, now)
+    }
+
+    fn append_with(&self, batch: &ValidBatch, params: AppendParams, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+        let (written, jobs) = self.lock_for_append().append(batch, params, tick, now)?;
+        self.spawn(jobs);
+        Ok(written)
+    }
+
+    /// Writes the buffered appends of all connections. Fails if any of them may have been lost.
+    #[doc(alias = "write_buffered")]
+    pub fn publish(&self) -> Result<(), AppendError> {
+        let has_failed = self.lock().log().map_or_else(|| self.has_panicked(), Log::is_poisoned);
+        if has_failed { Err(AppendError::Poisoned) } else { Ok(()) }
+    }
+
+    /// Returns whether this broker is the leader and lacks an earlier batch of this batch's producer.
+    pub fn misses_before(&self, batch: &BatchHeader) -> bool {
+        let driver = self.lock();
+        driver.replica().lead(None).is_ok() && driver.log().is_some_and(|log| !log.has_all_before(batch))
+    }
+
+    /// Starts verifying that a producer's transaction includes this partition. See [`Log::begin_verification`].
+    pub fn begin_verification(&self, by: ProducerStamp, begins_at_zero: bool, now: WallMs) -> Result<TxnProof, WriteError> {
+        self.lock().begin_verification(by, begins_at_zero, now)
+    }
+
+    /// Cancels a verification that the transaction coordinator rejected.
+    pub fn end_verification(&self, by: ProducerStamp, guard: VerificationGuard) {
+        self.lock().end_verification(by, guard);
+    }
+
+    /// Waits until the records below `upto`, which were in the log during `epoch`, are committed, or until `deadline`.
+    /// The wait starts with this call, not when the future is first polled.
+    pub fn committed(&self, upto: Offset, epoch: LeaderEpoch, tick: Tick, deadline: Tick) -> impl Future<Output = Outcome> {
+        let (sender, mut receiver) = oneshot::channel();
+        let mut driver = self.lock();
+        driver.observer.last_ticket += 1;
+        let ticket = Ticket(driver.observer.last_ticket);
+        driver.observer.producers.insert(ticket, sender);
+        driver.await_commit(tick, ticket, upto, epoch, deadline);
+        drop(driver);
+        let until = tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
+        async move {
+            if let Ok(outcome) = tokio::time::timeout_at(until, &mut receiver).await {
+                return outcome.unwrap_or(Outcome::LeaderChanged);
+            }
+            self.ring(deadline);
+            receiver.await.unwrap_or(Outcome::LeaderChanged)
+        }
+    }
+
+    /// Serves a fetch. Returns a file region and copies no records.
+    pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
+        self.lock().fetch(ask)
+    }
+
+    /// Copies at least one committed batch at or after `from`; `None` at the high watermark.
+    pub fn read_copy(&self, from: Offset, bytes_max: usize) -> Result<Option<Bytes>, PartitionReadError> {
+        let slice = self.lock().read_below_high_watermark(from, bytes_max)?;
+        let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
+        Ok(bytes.map(Bytes::from))
+    }
+
+    /// Notifies `watch`, until it is dropped, whenever this reader's fetch result may have changed.
+    pub(crate) fn watch(&self, by: Reader, watch: &Arc<Watch>) {
+        let mut driver = self.lock();
+        match by {
+            Reader::Consumer | Reader::Claims(_) => driver.observer.consumers.add(watch),
+            Reader::Replica(_) => driver.observer.followers.add(watch),
+        }
+    }
+
+    /// Returns the leader and its epoch.
+    pub fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
+        let driver = self.lock();
+        let assignment = driver.replica().assignment();
+        Some((assignment.leader.filter(|_| !self.has_panicked())?, assignment.leader_epoch))
+    }
+
+    /// Fails while a new leader's high watermark may be behind the previous leader's. See [`Replica::mark_is_settled`].
+    pub fn mark_is_settled(&self) -> Result<(), Refusal> {
+        self.lock().replica().mark_is_settled()
+    }
+
+    /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
+    #[doc(alias = "offsets")]
+    pub fn marks(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
+        self.lock().leader_offsets(epoch)
+    }
+
+    /// Like [`Partition::marks`], but also succeeds on a follower.
+    pub fn marks_of_any(&self, epoch: Option<LeaderEpoch>) -> Result<Marks, PartitionReadError> {
+        self.lock().local_offsets(epoch)
+    }
+
+    /// Returns this replica's high watermark.
+    pub fn high_watermark(&self) -> Offset {
+        self.lock().replica().high_watermark()
+    }
+
+    /// Returns whether the ISR is smaller than `min.insync.replicas`.
+    pub fn is_below_min(&self) -> bool {
+        self.lock().replica().is_below_min()
+    }
+
+    /// Returns whether the follower's log includes the offset, according to its last fetch.
+    pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
+        self.lock().replica().has(follower, at)
+    }
+
+    /// Returns whether this broker, `me`, throttles replication to `follower` (KIP-73). In-sync replicas are never throttled.
+    pub fn is_throttled(&self, me: BrokerId, follower: BrokerId) -> bool {
+        let driver = self.lock();
+        let Some(log) = driver.log() else { return false };
+        let topic = &log.config().topic;
+        let throttled = if me == follower { &topic.follower_throttled } else { &topic.leader_throttled };
+        throttled.contains(self.tp.partition, me) && !driver.replica().assignment().isr.contains(&follower)
+    }
+
+    /// Runs `query` under the lock, on any replica. Returns `None` if the partition is offline.
+    pub fn with_log<R>(&self, query: impl FnOnce(&Log) -> R) -> Option<R> {
+        self.lock().log().map(query)
+    }
+
+    /// Like [`Partition::with_log`], for data that may not be in the page cache. Blocks, without the lock, while that is loaded.
+    pub fn look_up<R>(&self, query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
+        let mut loads_count = 0;
+        loop {
+            match self.with_log(|log| query(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
+                // If loading keeps failing, the last attempt reads the disk itself and returns the error.
+                Err(ReadError::OnDisk(missing)) => drop(missing.load()),
+                found => {
+                    self.lock().release_files(Offset::ZERO);
+                    return Ok(found?);
+                }
+            }
+            loads_count += 1;
+        }
+    }
+
+    /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101). `known` is the caller's current leader epoch.
+    pub fn end_of_epoch(
+        &self,
+        known: Option<LeaderEpoch>,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
+        let driver = self.lock();
+        driver.replica().lead(known)?;
+        driver.end_of_epoch(epoch)
+    }
+
+    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns it.
+    pub fn delete_records(&self, before: Option<Offset>) -> Result<Offset, DeleteRecordsError> {
+        self.lock().delete_records(before)
+    }
+
+    /// Returns the smallest log start offset of the live replicas; `None` until all of them have reported one.
+    pub fn low_watermark(&self) -> Result<Option<Offset>, DeleteRecordsError> {
+        self.lock().low_watermark()
+    }
+
+    /// Returns the next replica fetch and the local log start offset; `None` unless this replica follows a leader.
+    #[doc(alias = "next_fetch")]
+    pub fn copy_ask(&self) -> Option<(CopyAsk, Offset)> {
+        self.lock().next_fetch()
+    }
+
+    /// Applies the leader's response to a replica fetch. Blocks briefly if the log must be truncated.
+    #[doc(alias = "handle_fetch_response")]
+    pub fn copied(self: &Arc<Self>, request: &CopyAsk, response: Heard<'_>, tick: Tick, now: WallMs) -> Result<Copied, CopyError> {
+        let (next, jobs) = self.lock().handle_fetch_response(request, response, tick, now)?;
+        self.spawn(jobs);
+        Ok(next)
+    }
+
+    /// Applies the leader, ISR and replica set from the cluster metadata.
+    pub fn assigned(&self, tick: Tick, assignment: Assignment) {
+        self.lock().assign(tick, assignment);
+    }
+
+    /// [`Partition::assigned`] for a replica that a reassignment is adding. Empties a compacted log that may have missed tombstones,
+    /// and returns whether it did.
+    pub fn assigned_as_newcomer(&self, tick: Tick, now: WallMs, assignment: Assignment) -> bool {
+        self.lock().assign_as_adding_replica(tick, now, assignment)
+    }
+
+    /// Applies a topic config.
+    pub fn configure(&self, tick: Tick, config: &Arc<LogConfig>) {
+        let mut driver = self.lock();
+        if driver.configure(tick, config) {
+            *self.rules.write().unwrap_or_else(poisoned) = Arc::new(config.rules(true));
+        }
+    }
+
+    /// Applies the result of the ISR proposal that was made in these epochs.
+    pub fn isr_answered(&self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, answer: IsrAnswer) {
+        self.lock().handle_isr_response(tick, leader_epoch, partition_epoch, answer);
+    }
+
+    /// Records that another broker's process has exited.
+    pub fn died(&self, tick: Tick, id: BrokerId) {
+        self.lock().handle_broker_exit(tick, id);
+    }
+
+    /// Sets whether this broker is isolated from the rest of the cluster.
+    #[doc(alias = "set_isolated")]
+    pub fn cut_off(&self, tick: Tick, cut_off: bool) {
+        self.lock().set_isolated(tick, cut_off);
+    }
+
+    /// Fires the timers that are due and returns the next deadline.
+    #[doc(alias = "handle_timeout")]
+    pub fn ring(&self, tick: Tick) -> Option<Tick> {
+        self.lock().handle_timeout(tick)
+    }
+
+    /// Removes the log so that it can be closed or deleted, and fails all waiting requests.
+    pub fn take_log(&self) -> Option<Log> {
+        let mut driver = self.lock();
+        driver.observer.producers.clear();
+        driver.take_log()
+    }
+
+    /// Returns whether a thread panicked under the lock. If so, the log needs recovery and its offsets must not be checkpointed.
+    pub(crate) fn has_panicked(&self) -> bool {
+        self.driver.is_poisoned()
+    }
+
+    /// Locks the driver and writes its buffered appends, so that every assigned offset can be read.
+    fn lock(&self) -> DriverGuard<'_> {
+        let mut driver = self.lock_for_append();
+        // A failure poisons the log, and `publish` reports that to the producers of the batches.
+        let _ = driver.write_buffered();
+        driver
+    }
+
+    fn lock_for_append(&self) -> DriverGuard<'_> {
+        DriverGuard { driver: self.lock_or_take_offline(), _check: PanicCheck(self) }
+    }
+
+    /// The only place that takes the mutex, so no caller sees the log after a panic.
+    fn lock_or_take_offline(&self) -> MutexGuard<'_, Driver<BrokerObserver>> {
+        self.driver.lock().unwrap_or_else(|poisoned| {
+            let mut driver = poisoned.into_inner();
+            self.take_offline(&mut driver);
+            driver
+        })
+    }
+
+    /// Drops a possibly half-updated log without flushing or closing it, which leaves its files as a crash would.
+    #[cold]
+    fn take_offline(&self, driver: &mut Driver<BrokerObserver>) {
+        driver.observer.producers.clear();
+        if driver.take_log().is_some() {
+            self.supervisor.fail(format!("partition {} is offline after a panic", self.tp));
+        }
+    }
+}
+
+/// Exclusive access to a partition's driver.
+struct DriverGuard<'a> {
+    driver: MutexGuard<'a, Driver<BrokerObserver>>,
+    /// Must be declared after `driver`, so that it is dropped after the mutex is released.
+    _check: PanicCheck<'a>,
+}
+
+impl Deref for DriverGuard<'_> {
+    type Target = Driver<BrokerObserver>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.driver
+    }
+}
+
+impl DerefMut for DriverGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.driver
+    }
+}
+
+/// Takes the partition offline while a panic unwinds, instead of leaving that to the next request.
+struct PanicCheck<'a>(&'a Partition);
+
+impl Drop for PanicCheck<'_> {
+    fn drop(&mut self) {
+        if self.0.has_panicked() {
+            drop(self.0.lock_or_take_offline());
+        }
+    }
+}
+
+/// Delivers a driver's output to waiting requests, the ISR proposal queue and the broker's log.
+#[derive(Debug)]
+struct BrokerObserver {
+    /// Delayed fetches that wait for committed records.
+    consumers: Watches,
+    /// Delayed fetches that wait for any record.
+    followers: Watches,
+    /// Appends that wait for replication. Dropping a sender completes its wait with [`Outcome::LeaderChanged`].
+    producers: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
+    last_ticket: u64,
+    proposals: Arc<IsrProposals>,
+    faults: Arc<Faults>,
+}
+
+impl Observer for BrokerObserver {
+    fn wake_consumers(&mut self) {
+        self.consumers.wake();
+    }
+
+    fn wake_followers(&mut self) {
+        self.followers.wake();
+    }
+
+    fn mark_changed_for_followers(&mut self) {
+        self.followers.mark();
+    }
+
+    fn complete(&mut self, ticket: Ticket, outcome: Outcome) {
+        // The request may have been cancelled.
+        let _ = self.producers.remove(&ticket).map(|sender| sender.send(outcome));
+    }
+
+    fn propose_isr(&mut self, proposal: IsrProposal) {
+        self.proposals.push(proposal);
+    }
+
+    fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
+        match event {
+            StorageEvent::AppendFailed(error) => self.faults.failed(tp, Work::Write, error),
+            StorageEvent::ReplicationFailed(error) => self.faults.failed(tp, Work::Copy, error),
+            StorageEvent::CorruptBatchFetched(at) => self.faults.came_damaged(tp, at),
+            StorageEvent::Truncated { removed, high_watermark } => self.faults.cut(tp, removed, high_watermark),
+        }
+    }
+}

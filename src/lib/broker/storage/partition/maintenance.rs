@@ -1,0 +1,83 @@
+//! Runs a partition's flush, retention and compaction jobs. The lock is held to plan a job and to apply its result, never while it runs.
+
+use crate::log::{FlushJob, Housekeeping, Log, LogError, Removal};
+use crate::partition::AppendJobs;
+use crate::types::WallMs;
+
+use super::Partition;
+
+impl Partition {
+    /// Starts the jobs that an append left. Call without the lock.
+    pub(super) fn spawn(&self, jobs: AppendJobs) {
+        if let Some(job) = jobs.prefault {
+            self.supervisor.spawn_blocking("a segment job", move || job.run());
+        }
+        if let Some(job) = jobs.spare {
+            self.supervisor.spawn_blocking("a segment job", move || job.run());
+        }
+        if jobs.has_rolled {
+            self.rolled.notify_one();
+        }
+    }
+
+    /// Runs periodic log maintenance and returns the jobs that are due. Call about once a second.
+    pub fn housekeeping(&self, now: WallMs, retention: bool) -> Result<Housekeeping, LogError> {
+        let mut driver = self.lock();
+        if driver.log().is_some_and(Log::has_closed_unsynced) {
+            // Left by recovery, by retention, or by a flush that ran out of file descriptors.
+            self.rolled.notify_one();
+        }
+        driver.housekeeping(now, retention)
+    }
+
+    /// Returns the next segments to delete after a partial removal.
+    pub fn retain(&self, now: WallMs, retention: bool) -> Result<Option<Removal>, LogError> {
+        self.lock().next_removal(now, retention)
+    }
+
+    /// Flushes the segments that are closed at the time of the call. Blocks.
+    pub fn flush_closed(&self, now: WallMs) -> Result<(), LogError> {
+        let mut end = None;
+        let mut next = |log: &Log| if log.sealed_end() < *end.get_or_insert(log.active_base()) { log.closed_flush_job() } else { Ok(None) };
+        while let Some(job) = self.with_log(&mut next).transpose()?.flatten() {
+            self.flush(job, now)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until no other request is flushing this partition.
+    pub async fn flush_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.flushing.lock().await
+    }
+
+    /// Flushes everything appended before the call and returns whether that succeeded. Blocks.
+    pub fn flush_all(&self, now: WallMs) -> bool {
+        let Some(end) = self.with_log(Log::end) else { return false };
+        loop {
+            let Some(Ok(job)) = self.with_log(Log::flush_job) else { return false };
+            let Some(job) = job else { return true };
+            let is_last = end <= job.upto();
+            let is_synced = self.flush(job, now).is_ok();
+            if is_last || !is_synced {
+                return is_synced;
+            }
+        }
+    }
+
+    fn flush(&self, job: FlushJob, now: WallMs) -> Result<(), LogError> {
+        let flushed = job.run();
+        self.lock().apply_flush(flushed, now)
+    }
+
+    /// Runs one compaction pass if one is due. Blocks. Returns whether the key map filled up, so that another pass is needed.
+    pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
+        let Some(job) = self.lock().plan_compaction(now)? else { return Ok(false) };
+        if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
+            return Ok(false);
+        }
+        let (from, to) = (self.with_log(Log::cleaned_to), Some(job.end()));
+        job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment))?;
+        let reached = self.with_log(Log::cleaned_to);
+        Ok(from < reached && reached < to)
+    }
+}

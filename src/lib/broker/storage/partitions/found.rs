@@ -1,0 +1,251 @@
+//! The data folder as a start finds it, held against the cluster's image and the last run's notes: what is too much there, and what is missing.
+//! Owns which folders may be deleted; must never open a log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::broker::error::PartitionsError;
+use crate::broker::telemetry::notices::Notice;
+use crate::config::TopicConfig;
+use crate::controller::ClusterImage;
+use crate::log::{Checkpoint, FolderError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside};
+use crate::partition::is_adding_replica;
+use crate::types::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+
+use super::notes::Noted;
+use super::{Partitions, Wanted};
+
+impl Partitions {
+    /// Takes away the folders that are not to be served: those of topics that are gone, of an earlier life of a topic (KIP-516), or outdated.
+    pub(super) fn sort_out(&self, wanted: &Wanted<'_>, noted: &Noted, removed: &Deletions) -> Result<Sorted, PartitionsError> {
+        let image = wanted.image;
+        let (deleted, leftovers): (BTreeSet<String>, Vec<Removal>) = self.shared.folder.leftovers()?.into_iter().unzip();
+        self.remove_later(leftovers);
+        // The mark of a partition that was being deleted is not that of the next one under its name.
+        let missing = noted.marks.keys().filter(|tp| self.is_given(image, tp) && !deleted.contains(&tp.to_string()));
+        // A folder in which nothing is left of a log is what a power cut may leave of a young one.
+        let is_young = |tp| noted.shutdown == Shutdown::PowerLost && noted.whole_to(tp) == Offset::ZERO;
+        let missing = missing.filter(|tp| !(is_young(*tp) && self.shared.folder.partition(tp).is_dir())).cloned().collect();
+        let mut sorted = Sorted { here: BTreeSet::new(), missing };
+        for mut found in self.shared.folder.partitions()? {
+            sorted.missing.remove(&found.tp);
+            // A power cut may have taken the id. Epochs begin anew with each topic, so no leader would find out that the records are another's.
+            found.topic_id = found.topic_id.or_else(|| removed.missed.get(&found.tp.topic).copied());
+            let is_of_this_life = image.topic(found.tp.topic.as_str()).is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+            let is_given = is_of_this_life && self.is_given(image, &found.tp);
+            if is_given && !self.may_be_outdated(wanted, &found.tp) {
+                sorted.here.insert(found.tp);
+            } else if is_given {
+                self.remove_later([Removal::of_partition(&found.folder)?]);
+                self.shared.notices.log_once(&Notice::Outdated { folder: found.folder });
+            } else if Unserved::of(&found, image, noted, removed).was_deleted() {
+                self.remove_later([Removal::of_partition(&found.folder)?]);
+            } else {
+                self.set_aside(&found.folder)?;
+            }
+        }
+        Ok(sorted)
+    }
+
+    fn is_given(&self, image: &ClusterImage, tp: &TopicPartition) -> bool {
+        let partition = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+        partition.is_some_and(|partition| partition.replicas.contains(&self.shared.me))
+    }
+
+    /// Whether a compacted partition is being moved here. The folder may be from before it was moved away, and nobody has kept tombstones and
+    /// markers for it in between. Where nobody leads it may be all that is left.
+    fn may_be_outdated(&self, wanted: &Wanted<'_>, tp: &TopicPartition) -> bool {
+        let Some(topic) = wanted.image.topic(tp.topic.as_str()) else { return false };
+        topic.partition(tp.partition).is_some_and(|now| now.leader.is_some() && is_adding_replica(now, self.shared.me))
+            && TopicConfig::read(&wanted.layers, &topic.settings).compact
+    }
+
+    /// Gives a folder a name that no partition has, and says so.
+    pub(super) fn set_aside(&self, folder: &std::path::Path) -> Result<(), LogError> {
+        self.shared.notices.log_once(&Notice::SetAside { folder: set_stray_aside(folder)? });
+        Ok(())
+    }
+
+    /// Says which logs did not take the start that was noted for them, and notes theirs: once they have grown, the next start would believe it.
+    pub(super) fn find_wrong_starts(&self, noted: &Noted) -> Result<(), FolderError> {
+        let mut starts = noted.starts.clone();
+        for partition in self.table().partitions() {
+            if let (Some(noted), Some(start)) = (starts.get_mut(partition.tp()), partition.with_log(Log::start))
+                && start < *noted
+            {
+                self.shared.notices.log_once(&Notice::WrongStart {
+                    folder: self.shared.folder.partition(partition.tp()),
+                    noted: *noted,
+                    start,
+                });
+                *noted = start;
+            }
+        }
+        if starts == noted.starts { Ok(()) } else { self.shared.folder.write_checkpoint(Checkpoint::LogStart, &starts) }
+    }
+
+    /// Says which logs end before what was committed in them. Returns those of which no power cut explains that. The others have lost no more
+    /// than any replica may have, and their marks are lowered at once: the next start does not know of the power cut.
+    pub(super) fn find_short(&self, image: &ClusterImage, noted: &Noted, sorted: &Sorted) -> Vec<(TopicId, PartitionIndex)> {
+        let (table, mut short, mut marks) = (self.table(), Vec::new(), noted.marks.clone());
+        for (tp, committed) in &noted.marks {
+            let Some(topic) = image.topic(tp.topic.as_str()) else { continue };
+            let opened = table.topic_by_id(topic.id).and_then(|opened| opened.partition(tp.partition.get()));
+            let Some(end) = opened.and_then(|opened| opened.with_log(Log::end)).filter(|end| end < committed) else { continue };
+            let (folder, committed) = (self.shared.folder.partition(tp), *committed);
+            let is_only_copy = topic.partition(tp.partition).is_some_and(|partition| partition.replicas.len() == 1);
+            self.shared.notices.log_once(&if is_only_copy {
+                Notice::Lost { folder, end, committed }
+            } else {
+                Notice::Short { folder, end, committed }
+            });
+            if end < noted.whole_to(tp) || sorted.missing.contains(tp) {
+                short.push((topic.id, tp.partition));
+            } else {
+                marks.insert(tp.clone(), end);
+            }
+        }
+        if marks != noted.marks {
+            // What cannot be written now is tried again within seconds.
+            let _ = self.shared.folder.write_checkpoint(Checkpoint::HighWatermark, &marks);
+        }
+        short
+    }
+
+    /// The replicas that hold nothing, where a power cut may be the reason: no note tells of young records. An ISR without
+    /// members shows one to a start that follows an interrupted one. And those that are `short` of everything.
+    pub(super) fn find_bare(
+        &self,
+        image: &ClusterImage,
+        noted: &Noted,
+        short: &[(TopicId, PartitionIndex)],
+    ) -> Vec<(TopicId, PartitionIndex)> {
+        let (table, short, mut bare) = (self.table(), BTreeSet::from_iter(short), Vec::new());
+        for topic in image.topics() {
+            let Some(opened) = table.topic_by_id(topic.id) else { continue };
+            for (index, now) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
+                let is_unsure = noted.shutdown == Shutdown::PowerLost || now.isr.is_empty() || short.contains(&(topic.id, index));
+                if 1 < now.replicas.len()
+                    && is_unsure
+                    && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)) == Some(Offset::ZERO)
+                {
+                    bare.push((topic.id, index));
+                }
+            }
+        }
+        bare
+    }
+}
+
+/// The topics whose deletion was read on the way to an image. Snapshots tell of none.
+#[derive(Debug, Default)]
+pub struct Deletions {
+    /// With the name that each had: a folder of another name is somebody's copy.
+    names: BTreeMap<TopicId, TopicName>,
+    /// Of each name the first whose deletion the node's last run cannot have known of: no folder here is of a later one.
+    missed: BTreeMap<TopicName, TopicId>,
+}
+
+impl Deletions {
+    /// Adds one; `is_missed` where the node's own metadata log did not reach so far when it started.
+    pub fn note(&mut self, name: &TopicName, id: TopicId, is_missed: bool) {
+        self.names.insert(id, name.clone());
+        if is_missed {
+            self.missed.entry(name.clone()).or_insert(id);
+        }
+    }
+}
+
+/// The logs of which the controller has to hear before the node may lead.
+#[derive(Debug)]
+pub struct Lacking {
+    /// See [`Logs::Short`](crate::controller::Logs::Short).
+    pub short: Vec<(TopicId, PartitionIndex)>,
+    /// See [`Logs::Bare`](crate::controller::Logs::Bare).
+    pub bare: Vec<(TopicId, PartitionIndex)>,
+}
+
+/// What [`Partitions::sort_out`] leaves.
+pub(super) struct Sorted {
+    /// The partitions whose folders are left.
+    pub(super) here: BTreeSet<TopicPartition>,
+    /// Those that were noted, are to be here, and have no folder, or one that somebody has emptied.
+    pub(super) missing: BTreeSet<TopicPartition>,
+}
+
+/// What is known of a folder that is not to be served.
+#[derive(Clone, Copy, Debug)]
+struct Unserved {
+    /// Whether this is the cluster's only node.
+    is_alone: bool,
+    /// Whether the last run ended without noting all that it had.
+    has_died: bool,
+    /// Whether the last run noted a partition of its name.
+    is_noted: bool,
+    partition: Now,
+}
+
+/// What the metadata say of the partition that a folder has the name and the topic's id of.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Now {
+    /// The deletion of its topic was read.
+    Deleted,
+    /// It has several replicas, on other nodes.
+    Moved,
+    /// No topic has its name.
+    Nameless,
+    /// The name is another topic's, the topic has no such partition, or its only replica is elsewhere. That is hardly moved while its node is away,
+    /// and this may be it, in the wrong node's hands.
+    Odd,
+}
+
+impl Unserved {
+    fn of(found: &FoundPartition, image: &ClusterImage, noted: &Noted, removed: &Deletions) -> Unserved {
+        let named = image.topic(found.tp.topic.as_str());
+        let same = named.filter(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+        let partition = match same.and_then(|topic| topic.partition(found.tp.partition)) {
+            _ if found.topic_id.is_some_and(|id| removed.names.get(&id) == Some(&found.tp.topic)) => Now::Deleted,
+            Some(partition) if 1 < partition.replicas.len() => Now::Moved,
+            None if named.is_none() => Now::Nameless,
+            Some(_) | None => Now::Odd,
+        };
+        let (is_alone, has_died) = (image.brokers().len() == 1, noted.shutdown != Shutdown::Clean);
+        Unserved { is_alone, has_died, is_noted: noted.marks.contains_key(&found.tp), partition }
+    }
+
+    /// Whether it was a partition here, which went while the node was away. Any other is somebody's copy, or the sign of an accident.
+    fn was_deleted(self) -> bool {
+        match self.partition {
+            // Nobody deletes anything while the only node is away, but it may have died amid that.
+            now if self.is_alone => now == Now::Deleted && self.has_died,
+            // Only a clean stop has noted the newest partitions, too.
+            Now::Deleted | Now::Moved => self.is_noted || self.has_died,
+            // A snapshot tells of no deletions.
+            Now::Nameless => self.is_noted,
+            Now::Odd => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_may_have_gone_meanwhile_is_deleted() {
+        // Stopped cleanly and not noted; noted; died and not noted; died and noted.
+        for (is_alone, partition, deleted) in [
+            (true, Now::Deleted, [false, false, true, true]),
+            (true, Now::Moved, [false; 4]),
+            (true, Now::Nameless, [false; 4]),
+            (true, Now::Odd, [false; 4]),
+            (false, Now::Deleted, [false, true, true, true]),
+            (false, Now::Moved, [false, true, true, true]),
+            (false, Now::Nameless, [false, true, false, true]),
+            (false, Now::Odd, [false; 4]),
+        ] {
+            let runs = [(false, false), (false, true), (true, false), (true, true)];
+            let found = runs.map(|(has_died, is_noted)| Unserved { is_alone, has_died, is_noted, partition }.was_deleted());
+            assert_eq!(found, deleted, "{partition:?}, alone: {is_alone}");
+        }
+    }
+}

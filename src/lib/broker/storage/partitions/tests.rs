@@ -1,0 +1,458 @@
+//! Partitions through the lives of their topics, and through the ends of their node.
+
+use crate::broker::drivers::coordinators::OwnLog;
+use crate::broker::storage::partition::{Copied, Heard};
+use crate::controller::Record;
+use crate::log::{EndTxn, ValidBatch};
+use crate::replica::Acks;
+use crate::types::{LeaderEpoch, SystemClock, Uuid};
+use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp};
+
+use super::*;
+
+fn me() -> BrokerId {
+    BrokerId::new(1).expect("not negative")
+}
+
+fn id(life: u8) -> TopicId {
+    Uuid::from_random([life; 16])
+}
+
+/// A topic begins, with one partition that is led here.
+fn make(image: &mut ClusterImage, life: u8) {
+    let (name, index) = (TopicName::new("t").expect("a name"), PartitionIndex::new(0).expect("a number"));
+    let partition = controller::Partition { replicas: vec![me()], isr: vec![me()], leader: Some(me()), ..controller::Partition::default() };
+    image.apply(&Record::Topic { name, id: id(life) });
+    image.apply(&Record::Partition { topic: id(life), index, partition });
+}
+
+fn with_wanted<R>(image: &ClusterImage, then: impl FnOnce(&Wanted<'_>) -> R) -> R {
+    let none = Settings::new();
+    then(&Wanted { image, layers: Layers { node: &none, cluster: &none, fixed: &none }, clock: &SystemClock::default() })
+}
+
+/// The partitions of a node that starts in `folder`.
+fn start(folder: &std::path::Path, image: &ClusterImage) -> Partitions {
+    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder).expect("a folder")));
+    with_wanted(image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens");
+    partitions
+}
+
+fn partition(partitions: &Partitions) -> Arc<Partition> {
+    Arc::clone(partitions.table().topic("t").expect("is there").partition(0).expect("is here"))
+}
+
+fn append(partition: &Arc<Partition>, count: usize) {
+    for _ in 0..count {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(0, None, Some(b"v"), &[]).expect("room");
+        let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+        let clock = SystemClock::default();
+        partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends");
+    }
+}
+
+/// A node with five records in the topic.
+fn filled() -> (tempfile::TempDir, ClusterImage, Partitions) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut image = ClusterImage::default();
+    make(&mut image, 1);
+    let partitions = start(folder.path(), &image);
+    append(&partition(&partitions), 5);
+    (folder, image, partitions)
+}
+
+/// The same, with the first three deleted.
+fn trimmed() -> (tempfile::TempDir, ClusterImage, Partitions) {
+    let (folder, image, partitions) = filled();
+    partition(&partitions).delete_records(Offset::new(3)).expect("deletes");
+    (folder, image, partitions)
+}
+
+/// The topic is deleted, and another one gets its name.
+fn make_again(image: &mut ClusterImage) {
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    make(image, 2);
+}
+
+/// Where the log begins and ends.
+fn ends(partition: &Partition) -> (i64, i64) {
+    partition.with_log(|log| (log.start().get(), log.end().get())).expect("is open")
+}
+
+/// A node that lags behind the controller learns of both in one step.
+#[test]
+fn a_topic_that_was_deleted_and_made_again_has_nothing_of_before() {
+    let (folder, mut image, partitions) = filled();
+    make_again(&mut image);
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    assert_eq!(ends(&partition(&partitions)), (0, 0));
+    append(&partition(&partitions), 2);
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2));
+}
+
+/// Else it would ask its leader for what follows a start that was another log's, and never have what lies before.
+#[test]
+fn a_topic_that_was_made_again_while_the_node_was_away_begins_at_its_beginning() {
+    let (folder, mut image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    let partitions = start(folder.path(), &image);
+    assert_eq!(ends(&partition(&partitions)), (3, 5));
+    drop(partitions);
+    make_again(&mut image);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 0));
+}
+
+/// What was noted of a log that is gone must not be taken for another's of the same name: it would be cut at a start that it never had.
+#[test]
+fn a_topic_that_was_made_again_keeps_its_records_when_its_node_dies() {
+    for looks in 1..=2 {
+        let (folder, mut image, partitions) = trimmed();
+        partitions.checkpoint().and_then(|()| partitions.checkpoint_marks()).expect("notes");
+        image.apply(&Record::RemoveTopic { id: id(1) });
+        if looks == 2 {
+            with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+        }
+        make(&mut image, 2);
+        with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+        append(&partition(&partitions), 2);
+        drop(partitions);
+        assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2), "seen in {looks}");
+    }
+}
+
+#[test]
+fn a_node_that_died_between_two_lives_of_a_topic_has_lost_nothing() {
+    let (folder, mut image, partitions) = filled();
+    partitions.checkpoint_marks().expect("notes");
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    drop(partitions);
+    make(&mut image, 2);
+    assert_eq!(start(folder.path(), &image).notices().take(), [""; 0]);
+}
+
+/// The same where the run that found the new topic is over before it has noted anything.
+#[test]
+fn what_was_noted_of_a_topic_that_went_while_the_node_was_away_is_forgotten() {
+    let (folder, mut image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    make_again(&mut image);
+    let partitions = start(folder.path(), &image);
+    append(&partition(&partitions), 2);
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (0, 2));
+}
+
+/// A look that began before the end comes to its end after it.
+#[test]
+fn what_a_closed_node_noted_stays() {
+    let (folder, image, partitions) = trimmed();
+    partitions.close(&SystemClock::default()).expect("closes");
+    partitions.checkpoint().expect("notes nothing");
+    drop(partitions);
+    assert_eq!(ends(&partition(&start(folder.path(), &image))), (3, 5));
+}
+
+/// Else all that the cluster decides would wait until the files of a big topic are gone. What a run does not get to remove the next one does.
+#[tokio::test]
+async fn the_files_of_a_deleted_topic_are_left_for_later() {
+    let (folder, mut image, partitions) = filled();
+    image.apply(&Record::RemoveTopic { id: id(1) });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    assert!(!folder.path().join("t-0").exists());
+    assert_eq!(partitions.removals().await.len(), 1);
+    drop(partitions);
+    let partitions = start(folder.path(), &image);
+    let count = || {
+        std::fs::read_dir(folder.path()).expect("a folder").filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir())).count()
+    };
+    assert_eq!(count(), 1);
+    partitions.removals().await.into_iter().for_each(|removal| removal.run().expect("removes"));
+    assert_eq!(count(), 0);
+}
+
+/// What its coordinators have begun goes on when the node is cut off no more and nobody has taken over.
+#[test]
+fn a_leadership_outlives_a_time_without_the_others() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut image = ClusterImage::default();
+    make(&mut image, 1);
+    let other = BrokerId::new(2).expect("not negative");
+    let both = vec![me(), other];
+    let shared = controller::Partition { replicas: both.clone(), isr: both, leader: Some(me()), ..controller::Partition::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: shared });
+    let partitions = start(folder.path(), &image);
+    let log = OwnLog::new(partition(&partitions), LeaderEpoch::ZERO);
+    let looks = || (log.is_present(), log.is_lasting());
+    assert_eq!(looks(), (true, true));
+    partitions.cut_off(Tick::from_ms(1), true);
+    assert_eq!(looks(), (false, true));
+    partitions.cut_off(Tick::from_ms(2), false);
+    assert_eq!(looks(), (true, true));
+    partition(&partitions).take_log();
+    assert_eq!(looks(), (false, false));
+}
+
+/// Has a partition compacted, and gives it three values of one key, each in a segment of its own.
+fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] {
+    let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+    (config.topic.compact, config.topic.segment_bytes, config.topic.min_cleanable_dirty_ratio) = (true, 100, 0.0);
+    partition.configure(clock.tick(), &Arc::new(config));
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("room");
+    let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+    [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first)
+}
+
+/// It is the marker that lets a transaction's values take the place of older ones.
+#[test]
+fn a_marker_in_the_active_segment_is_on_the_disk_before_a_compaction() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    append_keyed(&partition, &clock);
+    let end = EndTxn { producer_id: 5, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
+    partition.append(&ValidBatch::marker(&end, clock.wall()), Acks::All, clock.tick(), clock.wall()).expect("appends");
+    partitions.flush_closed(&clock).expect("syncs");
+    let is_synced = || partition.with_log(|log| log.flush_job().expect("is sound").is_none()).expect("is open");
+    assert!(!is_synced());
+    partitions.compact(&clock, usize::MAX).1.expect("compacts");
+    assert!(is_synced());
+}
+
+#[test]
+fn only_what_is_on_the_disk_is_compacted() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let offsets = append_keyed(&partition, &clock);
+    let compacted_to =
+        || partitions.compact(&clock, usize::MAX).1.ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+    assert!(compacted_to() <= offsets[0]);
+    partitions.flush_closed(&clock).expect("syncs");
+    assert_eq!(compacted_to(), offsets[2]);
+}
+
+#[test]
+fn a_compaction_that_has_run_out_of_memory_says_so() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let offsets = append_keyed(&partition, &clock);
+    partitions.flush_closed(&clock).expect("syncs");
+    let rounds_count = (1..99).find(|_| matches!(partitions.compact(&clock, 0), (false, Ok(()))));
+    assert!(rounds_count.is_some_and(|count| 1 < count), "{rounds_count:?}");
+    assert_eq!(partition.with_log(Log::cleaned_to), Some(offsets[2]));
+}
+
+#[test]
+fn many_segments_go_in_one_round_and_few_under_one_hold_of_the_lock() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    (0..70).for_each(|_| _ = append_keyed(&partition, &clock));
+    let segments_count = || partition.with_log(Log::segments_count).expect("is open");
+    let before = segments_count();
+    partition.delete_records(None).expect("trims");
+    partition.housekeeping(clock.wall(), false).expect("renames");
+    assert_eq!(segments_count(), before - crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX);
+    partitions.housekeeping(&clock, false);
+    assert_eq!(segments_count(), 1);
+}
+
+#[test]
+fn many_segments_are_synced_by_one_call_and_few_by_one_job() {
+    let (_folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let append = || (0..25).flat_map(|_| append_keyed(&partition, &clock)).last().expect("some");
+    let last = append();
+    let job = partition.with_log(Log::flush_job).expect("is open").expect("is sound").expect("is due");
+    assert!(job.upto() < last);
+    partitions.flush_closed(&clock).expect("syncs");
+    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last)));
+    let last = append();
+    assert!(partition.flush_all(clock.wall()));
+    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last.next())));
+}
+
+/// After a sync that failed the kernel may have dropped what it could not write, and say that all is well when it is asked again.
+#[test]
+fn what_could_not_be_synced_is_refused_when_it_is_sent_again() {
+    let (folder, _image, partitions) = filled();
+    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
+    config.topic.flush_messages = Some(1);
+    partition.configure(clock.tick(), &Arc::new(config));
+    // One of the files that are synced leads nowhere.
+    let broken = folder.path().join(format!("t-0/{:020}.txnindex", 0));
+    std::os::unix::fs::symlink(&broken, &broken).expect("links");
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.set_producer(ProducerStamp { id: 5, epoch: 0, base_sequence: 0 });
+    builder.append(0, None, Some(b"v"), &[]).expect("room");
+    let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
+    let written = partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends");
+    assert!(written.needs_flush);
+    assert!(!partition.flush_all(clock.wall()), "leads nowhere");
+    std::fs::remove_file(&broken).expect("removes");
+    assert!(!partition.flush_all(clock.wall()), "who waited behind it is not told otherwise");
+    partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect_err("is not on the disk");
+}
+
+/// It may have been taken away while the node was down, and nobody has kept tombstones for it then.
+#[test]
+fn a_compacted_log_that_is_being_moved_here_is_copied_anew_after_a_start() {
+    let cases = [("compact", false, true, 0), ("compact", true, true, 5), ("compact", false, false, 5), ("delete", false, true, 5)];
+    for (policy, is_in_sync, is_led, end) in cases {
+        let (folder, mut image, partitions) = filled();
+        partitions.checkpoint().expect("notes");
+        drop(partitions);
+        let other = BrokerId::new(2).expect("not negative");
+        let (replicas, isr) = (vec![other, me()], [other].into_iter().chain(is_in_sync.then(me)).collect());
+        let coming = controller::Partition {
+            replicas,
+            isr,
+            adding: vec![me()],
+            leader: is_led.then_some(other),
+            ..controller::Partition::default()
+        };
+        image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: coming });
+        let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
+        let wanted = Wanted { image: &image, layers: Layers { node: &none, cluster: &none, fixed: &node }, clock: &SystemClock::default() };
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(partitions.open(&wanted, &Deletions::default()).expect("opens").short, [], "nothing is lost");
+        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {is_in_sync} {is_led}");
+    }
+}
+
+/// The node has run on, cut off, and hears of the last state alone.
+#[test]
+fn a_compacted_log_that_may_have_been_taken_away_unseen_is_copied_anew() {
+    // Each state: whether it has a leader, its leader epoch and partition epoch, and where the log ends then.
+    let cases = [
+        ("compact", &[(true, 2, 2, 0)][..]),
+        ("compact", &[(true, 1, 1, 5), (true, 1, 9, 5), (true, 2, 10, 5), (false, 3, 11, 5), (true, 4, 12, 5)]),
+        ("compact, once in sync", &[(true, 2, 2, 5)]),
+        ("compact", &[(false, 2, 2, 5), (true, 3, 3, 0)]),
+        ("delete", &[(true, 2, 2, 5)]),
+    ];
+    for (policy, states) in cases {
+        let (folder, mut image, partitions) = filled();
+        partitions.checkpoint().expect("notes");
+        let other = BrokerId::new(2).expect("not negative");
+        let (policy, left) = policy.split_once(',').map_or((policy, Vec::new()), |(policy, _)| (policy, vec![me()]));
+        let (none, node) = (Settings::new(), Settings::from([("log.cleanup.policy".to_owned(), policy.to_owned())]));
+        for (is_led, leader_epoch, partition_epoch, end) in states.iter().copied() {
+            let coming = controller::Partition {
+                replicas: vec![other, me()],
+                isr: vec![other],
+                left: left.clone(),
+                adding: vec![me()],
+                leader: is_led.then_some(other),
+                leader_epoch: crate::types::LeaderEpoch::new(leader_epoch).expect("not negative"),
+                partition_epoch,
+                ..controller::Partition::default()
+            };
+            image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: coming });
+            let layers = Layers { node: &node, cluster: &none, fixed: &none };
+            partitions.follow(&Wanted { image: &image, layers, clock: &SystemClock::default() }).expect("follows");
+            assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end), "{policy} {states:?}");
+        }
+        drop(partitions);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(with_wanted(&image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens").short, []);
+    }
+}
+
+/// What a start has read where the first life of the topic is over.
+fn first_life_removed(is_missed: bool) -> Deletions {
+    let mut removed = Deletions::default();
+    removed.note(&TopicName::new("t").expect("a name"), id(1), is_missed);
+    removed
+}
+
+/// A power cut has left the records, and not the file that says whose they are.
+#[test]
+fn a_folder_without_an_id_is_not_that_of_a_topic_which_was_made_while_the_node_was_away() {
+    for (is_missed, end) in [(true, 0), (false, 5)] {
+        let (folder, mut image, partitions) = filled();
+        drop(partitions);
+        std::fs::write(folder.path().join("t-0/partition.metadata"), "").expect("empties");
+        make_again(&mut image);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        with_wanted(&image, |wanted| partitions.open(wanted, &first_life_removed(is_missed))).expect("opens");
+        assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end));
+    }
+}
+
+/// Its next question says that it begins there, upon which the leader says that the records before are deleted.
+#[test]
+fn a_follower_that_begins_anew_has_its_start_noted_first() {
+    let (_folder, mut image, partitions) = filled();
+    let (other, clock) = (BrokerId::new(2).expect("not negative"), SystemClock::default());
+    let (replicas, leader_epoch) = (vec![other, me()], LeaderEpoch::new(1).expect("not negative"));
+    let led =
+        controller::Partition { replicas, isr: vec![other], leader: Some(other), leader_epoch, partition_epoch: 1, ..Default::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: led });
+    with_wanted(&image, |wanted| partitions.follow(wanted)).expect("follows");
+    let (follower, offset) = (partition(&partitions), |at| Offset::new(at).expect("not negative"));
+    let (asked, _) = follower.copy_ask().expect("it follows");
+    let copied = follower.copied(&asked, Heard::Range { start: offset(15), end: offset(30) }, clock.tick(), clock.wall());
+    assert_eq!(copied.expect("begins anew"), Copied::NoteStart);
+}
+
+/// A last leader that is short gives way to nobody, and the partition would wait for an unclean election.
+#[test]
+fn a_young_log_that_a_power_cut_has_emptied_is_not_short() {
+    for (is_power_cut, is_folder_left, short_count) in [(true, true, 0), (true, false, 1), (false, true, 1)] {
+        let (folder, image, partitions) = filled();
+        partitions.checkpoint_marks().expect("notes");
+        drop(partitions);
+        if is_power_cut {
+            std::fs::remove_file(folder.path().join("klog-boot")).expect("removes");
+        }
+        std::fs::remove_dir_all(folder.path().join("t-0")).expect("removes");
+        if is_folder_left {
+            std::fs::create_dir(folder.path().join("t-0")).expect("makes");
+        }
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        assert_eq!(with_wanted(&image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens").short.len(), short_count);
+    }
+}
+
+/// The notes know a partition by its name alone.
+#[test]
+fn a_folder_of_another_life_is_deleted_only_where_that_life_is_known_to_be_over() {
+    for (removed, is_kept) in [(Deletions::default(), true), (first_life_removed(false), false)] {
+        let (folder, mut image, partitions) = filled();
+        partitions.close(&SystemClock::default()).expect("closes");
+        drop(partitions);
+        make_again(&mut image);
+        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+        with_wanted(&image, |wanted| partitions.open(wanted, &removed)).expect("opens");
+        assert_eq!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")), is_kept);
+    }
+}
+
+/// Its name reads as that of a partition, and it has the id of the topic that it was copied from.
+#[test]
+fn a_copy_under_another_name_outlives_its_topic() {
+    let (folder, mut image, partitions) = filled();
+    drop(partitions);
+    std::fs::rename(folder.path().join("t-0"), folder.path().join("t-0.bak-20261231")).expect("renames");
+    make_again(&mut image);
+    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(folder.path()).expect("a folder")));
+    with_wanted(&image, |wanted| partitions.open(wanted, &first_life_removed(false))).expect("opens");
+    assert!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")));
+}
+
+/// An only replica moves while its node runs. More likely this is the folder of the node that has the partition.
+#[test]
+fn the_folder_of_an_only_replica_that_is_elsewhere_is_not_deleted() {
+    let (folder, mut image, partitions) = filled();
+    partitions.close(&SystemClock::default()).expect("closes");
+    drop(partitions);
+    let elsewhere = controller::Partition { replicas: vec![BrokerId::new(2).expect("not negative")], ..controller::Partition::default() };
+    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: elsewhere });
+    assert!(start(folder.path(), &image).notices().take().iter().any(|notice| notice.contains("-stray")));
+}

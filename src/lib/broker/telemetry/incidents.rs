@@ -1,0 +1,153 @@
+//! Recurring events that explain errors seen by clients, and the rate limit on logging them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem::{Discriminant, discriminant};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tracing::Level;
+
+use crate::controller::{Broker, ClusterImage, Record};
+use crate::group::Expulsion;
+use crate::types::limits::{INCIDENTS_TOLD_MAX, INCIDENTS_TOLD_PERIOD};
+use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, visible};
+
+/// An event that clients may have noticed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Incident {
+    #[error(
+        "this node is isolated: no contact with a controller for broker.session.timeout.ms; rejecting clients because other \
+         replicas may have become leaders"
+    )]
+    CutOff,
+    #[error("this node is no longer isolated and is serving all its partitions")]
+    Serves,
+    #[error("no controller for broker.session.timeout.ms: leader elections and topic creation need a majority of the voters")]
+    NoController,
+    #[error("this node replaced node {before} as the controller in term {term}")]
+    Controls { before: BrokerId, term: u64 },
+    #[error("fenced broker {id}: {}", if *is_dead { "process exited" } else { "no heartbeat for broker.session.timeout.ms" })]
+    Fenced { id: BrokerId, is_dead: bool },
+    #[error("removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms or lost its connection to the \
+         leader", and_others(*others_count))]
+    Lags { id: BrokerId, first: TopicPartition, others_count: usize },
+    #[error("unclean leader election for {first}{}: committed records may be lost", and_others(*others_count))]
+    Unclean { first: TopicPartition, others_count: usize },
+    #[error("{tp}: truncated the log to offset {} (was {}) to match the leader", cut.start, cut.end)]
+    Cut { tp: TopicPartition, cut: Range<Offset> },
+    #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below {committed} were committed", cut.start, cut.end)]
+    CutCommitted { tp: TopicPartition, cut: Range<Offset>, committed: Offset },
+    #[error("removed member {member:.255} from group '{group:.255}': {}", why_out(*why))]
+    Expelled { group: GroupId, member: String, why: Expulsion },
+    #[error("aborted the transaction of '{id:.255}': it was open for longer than transaction.timeout.ms ({timeout_ms})")]
+    TimedOut { id: TransactionalId, timeout_ms: i32 },
+    /// Without the user's name, which may be a password in the wrong place.
+    #[error("authentication from {} failed: wrong user name or password", host.trim_start_matches('/'))]
+    WrongPassword { host: Arc<str> },
+    #[error("authentication from {} failed: {why}", host.trim_start_matches('/'))]
+    NoLogin { host: Arc<str>, why: String },
+}
+
+impl Incident {
+    /// The level and the `event` field of its log line.
+    pub(super) fn kind(&self) -> (Level, &'static str) {
+        match self {
+            Incident::CutOff => (Level::WARN, "isolated"),
+            Incident::Serves => (Level::INFO, "isolation_ended"),
+            Incident::NoController => (Level::WARN, "no_controller"),
+            Incident::Controls { .. } => (Level::INFO, "controller_failover"),
+            Incident::Fenced { .. } => (Level::WARN, "broker_fenced"),
+            Incident::Lags { .. } => (Level::WARN, "replica_lagging"),
+            Incident::Unclean { .. } => (Level::WARN, "unclean_election"),
+            Incident::Cut { .. } => (Level::INFO, "log_truncated"),
+            Incident::CutCommitted { .. } => (Level::WARN, "committed_records_truncated"),
+            Incident::Expelled { .. } => (Level::WARN, "member_removed"),
+            Incident::TimedOut { .. } => (Level::WARN, "transaction_timeout"),
+            Incident::WrongPassword { .. } => (Level::WARN, "authentication_failed"),
+            Incident::NoLogin { .. } => (Level::WARN, "authentication_failed"),
+        }
+    }
+}
+
+fn and_others(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        1 => " and 1 other partition".to_owned(),
+        _ => format!(" and {count} other partitions"),
+    }
+}
+
+fn why_out(why: Expulsion) -> &'static str {
+    match why {
+        Expulsion::Silent => "session timed out (expected for a static member that was closed)",
+        Expulsion::Late => "it did not complete a rebalance within max.poll.interval.ms",
+    }
+}
+
+/// Finds the fencings, unclean elections and ISR removals in `records`, which turned `before` into `now`.
+pub(crate) fn decided(before: &ClusterImage, now: &ClusterImage, records: &[Record], is_dead: impl Fn(BrokerId) -> bool) -> Vec<Incident> {
+    let is_active = |image: &ClusterImage, id| image.broker(id).is_some_and(Broker::is_active);
+    let (mut fenced, mut unclean, mut lagging) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::<_, BTreeSet<_>>::new());
+    for record in records {
+        match record {
+            Record::Broker(broker) if broker.fenced && is_active(before, broker.id) => {
+                fenced.insert(broker.id);
+            }
+            Record::Partition { topic, index, partition } => {
+                let Some(topic) = before.topic_by_id(*topic) else { continue };
+                let Some(old) = topic.partition(*index) else { continue };
+                let tp = || TopicPartition { topic: topic.name.clone(), partition: *index };
+                if partition.recovering && partition.leader.is_some_and(|id| old.leader != Some(id) && !old.last_known_elr.contains(&id)) {
+                    unclean.insert(tp());
+                }
+                let left = old.isr.iter().filter(|id| !partition.isr.contains(id) && partition.replicas.contains(id));
+                for id in left.filter(|id| is_active(now, **id)) {
+                    lagging.entry(*id).or_default().insert(tp());
+                }
+            }
+            _ => (),
+        }
+    }
+    // One that has registered anew is fenced for that: all nodes may have been stopped, and started again.
+    fenced.retain(|id| before.broker(*id).map(|broker| broker.epoch) == now.broker(*id).map(|broker| broker.epoch));
+    let mut incidents = Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
+    incidents.extend(unclean.pop_first().map(|first| Incident::Unclean { first, others_count: unclean.len() }));
+    let lags = |(id, mut all): (_, BTreeSet<_>)| Some(Incident::Lags { id, first: all.pop_first()?, others_count: all.len() });
+    incidents.extend(lagging.into_iter().filter_map(lags));
+    incidents
+}
+
+/// Counts the incidents of each kind in a fixed window.
+#[derive(Debug, Default)]
+pub(crate) struct RateLimiter(HashMap<Discriminant<Incident>, (Instant, usize)>);
+
+impl RateLimiter {
+    /// Returns the log message, or `None` if this kind has reached its limit.
+    pub(crate) fn message(&mut self, now: Instant, incident: &Incident) -> Option<String> {
+        let (since, count) = self.0.entry(discriminant(incident)).or_insert((now, 0));
+        if INCIDENTS_TOLD_PERIOD <= now.saturating_duration_since(*since) {
+            (*since, *count) = (now, 0);
+        }
+        *count = count.saturating_add(1);
+        let last = if INCIDENTS_TOLD_MAX.checked_sub(*count)? == 0 { "; suppressing similar messages for up to a minute" } else { "" };
+        Some(visible(&format!("{incident}{last}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_one_kind_hides_no_other_and_fills_no_log() {
+        let (mut limiter, began) = (RateLimiter::default(), Instant::now());
+        let told: Vec<String> = (0..1_000).filter_map(|_| limiter.message(began, &Incident::Serves)).collect();
+        assert_eq!(
+            (told.len(), told.iter().position(|line| line.ends_with("for up to a minute"))),
+            (INCIDENTS_TOLD_MAX, Some(told.len() - 1))
+        );
+        assert!(limiter.message(began, &Incident::CutOff).is_some());
+        assert!(limiter.message(began + INCIDENTS_TOLD_PERIOD, &Incident::Serves).is_some());
+    }
+}

@@ -1,0 +1,319 @@
+//! Warnings for the operator: their text, deduplication and rate limits.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use tokio::sync::Notify;
+use tracing::Level;
+
+use crate::access::{AclOperation, Asker, ResourceKind};
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::client::peer::Refused;
+use crate::log::FolderError;
+use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, INCIDENTS_UNSAID_MAX};
+use crate::types::{BrokerId, Offset, TopicPartition, visible};
+use crate::wire::api::ApiKey;
+
+use super::incidents::{Incident, RateLimiter};
+
+/// Empty nodes that are a majority found a cluster of their own.
+const TWO_CLUSTERS: &str = "; to join a node that has data, start the other nodes after it, with empty data directories";
+
+/// A condition that the operator needs to know about.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Notice {
+    #[error("{} ends at offset {end} but was committed up to {committed}: the missing records are lost, and their offsets will be \
+         reused", folder.display())]
+    Lost { folder: PathBuf, end: Offset, committed: Offset },
+    #[error("{} ends at offset {end} but was committed up to {committed}: fetching the missing records from other replicas, if \
+         they have them", folder.display())]
+    Short { folder: PathBuf, end: Offset, committed: Offset },
+    #[error(
+        "{} has a checkpointed log start offset {noted} beyond its end: using {start}, so records deleted by 'klog topic \
+         trim' may reappear", folder.display()
+    )]
+    WrongStart { folder: PathBuf, noted: Offset, start: Offset },
+    #[error("{} is not a partition of this node and is not served: remove it if you do not need it", folder.display())]
+    SetAside { folder: PathBuf },
+    #[error("{} will be replicated from scratch: the partition is being reassigned to this node, and compaction may have made the \
+         local copy stale", folder.display())]
+    Outdated { folder: PathBuf },
+    #[error(
+        "stopped waiting for node {heir} on partitions that are empty after a power failure: it will discard its records for \
+         them"
+    )]
+    GaveUp { heir: BrokerId },
+    #[error("this node no longer serves clients: it was unregistered, or another process registered with its node id")]
+    Unregistered,
+    #[error("this node has stopped applying metadata, possibly because its disk hangs: other nodes take over until it recovers")]
+    Standstill,
+    #[error("this node is applying metadata again")]
+    Moving,
+    #[error("handshake with node {id} at {address} failed: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]
+    Refused { id: BrokerId, address: String, why: Refused },
+    #[error("the node is not ready: waiting for a majority of the voters and for registration with the controller{0}")]
+    Waits(String),
+    #[error("{}: a log file is missing and reads fail: restore it. A restart rebuilds missing indexes but skips a missing segment", folder.display())]
+    Vanished { folder: PathBuf },
+    #[error("{tp} cannot be {what}: {why}; the same error is not logged for other partitions")]
+    Failed { tp: TopicPartition, what: Work, why: String },
+    #[error("{what}: {why}; the same error is not logged for other files")]
+    FileFailed { what: FileWork, why: String },
+    #[error("{tp} rejects writes until the node restarts: {why}; other failed partitions are not logged")]
+    Poisoned { tp: TopicPartition, why: String },
+    #[error(
+        "{tp}: received a corrupt batch from the leader at offset {at}, retrying: if this replica stays out of sync, run \
+         'klog log verify' on the leader's data directory"
+    )]
+    CameDamaged { tp: TopicPartition, at: Offset },
+    #[error("{0}; ignoring this checkpoint")]
+    Checkpoint(FolderError),
+    #[error("{}: {why}; its groups or transactions are unavailable until you stop the node and run 'klog log repair'", folder.display())]
+    Coordinator { folder: PathBuf, why: String },
+    #[error("cannot reload TLS certificates: {0}; keeping the previous ones")]
+    Renewal(io::Error),
+    #[error("user '{0}' was not created because the cluster already has users: use 'klog user create'")]
+    NotFirst(String),
+    #[error("node {id} has no listener {name}: clients of that listener cannot reach it or the partitions it leads")]
+    NoListener { id: BrokerId, name: String },
+    #[error("closed a client connection: {0}; repeats are not logged")]
+    SentAway(CloseReason),
+    #[error("reached the limit of {0} connections: new clients wait (max.connections, capped at three quarters of ulimit -n)")]
+    Crowded(usize),
+    #[error("running low on {what}: log files are reopened for each use, which is slower; raise {limit}")]
+    Scarce { what: &'static str, limit: &'static str },
+    #[error("cannot listen on {address} again ({why}): retrying; until then, clients reach whichever process has that port")]
+    Deaf { address: std::net::SocketAddr, why: String },
+}
+
+impl Notice {
+    /// The level and the `event` field of its log line.
+    pub(super) fn kind(&self) -> (Level, &'static str) {
+        match self {
+            Notice::Lost { .. } => (Level::ERROR, "records_lost"),
+            Notice::Short { .. } => (Level::WARN, "log_incomplete"),
+            Notice::WrongStart { .. } => (Level::WARN, "invalid_log_start"),
+            Notice::SetAside { .. } => (Level::WARN, "stray_directory"),
+            Notice::Outdated { .. } => (Level::WARN, "stale_replica"),
+            Notice::GaveUp { .. } => (Level::WARN, "recovery_timeout"),
+            Notice::Unregistered => (Level::ERROR, "unregistered"),
+            Notice::Standstill => (Level::ERROR, "metadata_stalled"),
+            Notice::Moving => (Level::INFO, "metadata_resumed"),
+            Notice::Refused { .. } => (Level::WARN, "peer_handshake_failed"),
+            Notice::Waits(_) => (Level::WARN, "waiting_for_quorum"),
+            Notice::Vanished { .. } => (Level::ERROR, "file_missing"),
+            Notice::Failed { .. } => (Level::ERROR, "io_error"),
+            Notice::FileFailed { .. } => (Level::ERROR, "io_error"),
+            Notice::Poisoned { .. } => (Level::ERROR, "log_failed"),
+            Notice::CameDamaged { .. } => (Level::ERROR, "corrupt_batch"),
+            Notice::Checkpoint(_) => (Level::WARN, "invalid_checkpoint"),
+            Notice::Coordinator { .. } => (Level::ERROR, "coordinator_load_failed"),
+            Notice::Renewal(_) => (Level::WARN, "tls_reload_failed"),
+            Notice::NotFirst(_) => (Level::WARN, "first_user_skipped"),
+            Notice::NoListener { .. } => (Level::WARN, "listener_missing"),
+            Notice::SentAway(_) => (Level::WARN, "connection_closed"),
+            Notice::Crowded(_) => (Level::WARN, "connection_limit"),
+            Notice::Scarce { .. } => (Level::WARN, "resource_limit"),
+            Notice::Deaf { .. } => (Level::ERROR, "listen_failed"),
+        }
+    }
+}
+
+/// The log operation that failed.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum Work {
+    #[error("written")]
+    Write,
+    #[error("replicated from its leader")]
+    Copy,
+    #[error("read")]
+    Read,
+}
+
+/// The background file operation that failed.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum FileWork {
+    #[error("cannot open or remove a partition (an unopened partition rejects writes and is retried every second)")]
+    Follow,
+    #[error("cannot delete log files")]
+    Delete,
+    #[error("cannot read records for a fetch")]
+    Send,
+    #[error("cannot write a checkpoint (recovery after a crash will be slower, and trimmed records may reappear)")]
+    Note,
+}
+
+/// Why the broker closed a connection. The messages contain no client-supplied text, so their number is bounded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CloseReason {
+    #[error("{} version {version} is too old (the minimum is {min}, as in Apache Kafka 4); upgrade the client library", api.name())]
+    TooOld { api: ApiKey, version: i16, min: i16 },
+    #[error("the {} version is above the maximum of {max}; the client must use a version advertised by ApiVersions", api.name())]
+    TooNew { api: ApiKey, max: i16 },
+    #[error("it used an API that klog does not support or advertise, such as share groups or delegation tokens")]
+    Unserved,
+    #[error("malformed {} request", .0.name())]
+    Malformed(ApiKey),
+    #[error("it uses TLS on a listener without TLS (see ssl.keystore.location)")]
+    Tls,
+    #[error("it does not use TLS; set security.protocol=SSL or SASL_SSL on the client")]
+    NoTls,
+    #[error(
+        "the TLS handshake failed: the client does not trust this node's certificate, its own was rejected, or its TLS \
+         version is too old"
+    )]
+    Handshake,
+    #[error("no rule in ssl.principal.mapping.rules matches its certificate")]
+    NoUser,
+    #[error("it did not authenticate; set security.protocol=SASL_PLAINTEXT or SASL_SSL on the client")]
+    NoLogin,
+    #[error("its SASL session expired (connections.max.reauth.ms) and it did not re-authenticate")]
+    LoginOver,
+    #[error("it does not use the Kafka protocol, or its request exceeds socket.request.max.bytes")]
+    TooLong,
+    #[error("too many connections from its IP address (max.connections.per.ip)")]
+    TooMany,
+}
+
+/// A failed authorization check. The response does not tell the client which permission it lacks.
+#[derive(Clone, Copy)]
+pub(crate) struct Denial<'a> {
+    pub asker: Asker<'a>,
+    pub operation: AclOperation,
+    pub kind: ResourceKind,
+    pub name: &'a str,
+}
+
+/// The deduplicated, rate-limited warnings of one node. Each is emitted as a `tracing` event, and also queued for [`Notices::take`].
+#[derive(Debug, Default)]
+pub struct Notices {
+    node: Option<BrokerId>,
+    state: Mutex<State>,
+    queue: Mutex<Vec<String>>,
+    added: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Deduplication keys. Bounded by the number of directories, files, nodes, OS errors and close reasons.
+    known: BTreeSet<String>,
+    /// The start of the current window, and the user and message of each denial logged in it.
+    denials: Option<(Instant, BTreeSet<(String, String)>)>,
+    incidents: RateLimiter,
+}
+
+impl Notices {
+    pub(crate) fn of_node(node: BrokerId) -> Notices {
+        Notices { node: Some(node), ..Notices::default() }
+    }
+
+    /// Logs a notice unless the same text was logged before.
+    pub(crate) fn log_once(&self, notice: &Notice) {
+        self.log_once_per(notice.to_string(), notice);
+    }
+
+    /// Logs a notice unless one with the same key was logged before.
+    pub(crate) fn log_once_per(&self, key: String, notice: &Notice) {
+        if self.state.locked().known.insert(key) {
+            self.emit(notice.kind(), &notice.to_string());
+            self.enqueue(notice.to_string(), usize::MAX);
+        }
+    }
+
+    /// Logs a change of state that cannot happen often.
+    pub(crate) fn log(&self, notice: &Notice) {
+        self.emit(notice.kind(), &notice.to_string());
+        self.enqueue(notice.to_string(), DENIALS_TOLD_MAX);
+    }
+
+    /// Logs an incident, subject to the rate limit of its kind.
+    pub(crate) fn log_incident(&self, incident: &Incident) {
+        let Some(message) = self.state.locked().incidents.message(Instant::now(), incident) else { return };
+        self.emit(incident.kind(), &message);
+        self.enqueue(format!("{:.3} {message}", jiff::Timestamp::now()), INCIDENTS_UNSAID_MAX);
+    }
+
+    /// Logs why a connection was closed, once per reason.
+    pub(crate) fn log_closed(&self, reason: CloseReason) {
+        self.log_once(&Notice::SentAway(reason));
+    }
+
+    /// Logs a denial once per window, up to a limit per user and a limit in total.
+    pub(crate) fn log_denial(&self, now: Instant, Denial { asker, operation, kind, name }: Denial<'_>) {
+        let mut state = self.state.locked();
+        state.denials.take_if(|(since, _)| DENIALS_TOLD_PERIOD <= now.saturating_duration_since(*since));
+        let (_, logged) = state.denials.get_or_insert_with(|| (now, BTreeSet::new()));
+        if DENIALS_TOLD_MAX <= logged.len() {
+            return;
+        }
+        let (user, host, operation, kind) = (asker.user, asker.host, operation.name(), kind.name());
+        let suffix = match DENIALS_TOLD_OF_USER_MAX - logged.iter().filter(|(whose, _)| whose == user).count() {
+            0 => return,
+            1 => "; suppressing denials for this user for up to a minute",
+            _ => "",
+        };
+        let message = visible(&format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'"));
+        if logged.insert((user.to_owned(), message.clone())) {
+            drop(state);
+            let message = message + suffix;
+            self.emit((Level::WARN, "authorization_failed"), &message);
+            self.enqueue(message, DENIALS_TOLD_MAX);
+        }
+    }
+
+    fn emit(&self, (level, event): (Level, &str), message: &str) {
+        let (node, message) = (self.node.map(BrokerId::get), visible(message));
+        match level {
+            Level::ERROR => tracing::error!(target: "klog::broker", node, %event, "{message}"),
+            Level::WARN => tracing::warn!(target: "klog::broker", node, %event, "{message}"),
+            _ => tracing::info!(target: "klog::broker", node, %event, "{message}"),
+        }
+    }
+
+    /// Recurring messages are dropped once `queued_max` are waiting, because most programs never call [`Notices::take`].
+    fn enqueue(&self, message: String, queued_max: usize) {
+        let mut queue = self.queue.locked();
+        if queue.len() < queued_max {
+            queue.push(message);
+            self.added.notify_one();
+        }
+    }
+
+    /// Removes and returns the queued messages, oldest first.
+    pub fn take(&self) -> Vec<String> {
+        std::mem::take(&mut *self.queue.locked())
+    }
+
+    /// Waits until [`Notices::take`] may return a message.
+    pub async fn added(&self) {
+        self.added.notified().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denials_are_told_and_fill_no_log() {
+        let (notices, began) = (Notices::default(), Instant::now());
+        let deny_to = |user: &str, now, name: &str| {
+            let asker = Asker { user, host: "10.0.0.7" };
+            notices.log_denial(now, Denial { asker, operation: AclOperation::Read, kind: ResourceKind::Group, name });
+        };
+        let deny = |now, name: &str| deny_to("bob", now, name);
+        ["a\nb", "a\nb"].into_iter().for_each(|name| deny(began, name));
+        assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a\\nb'"]);
+        (0..1000).for_each(|number| deny(began, &number.to_string()));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_OF_USER_MAX - 1);
+        (0..1000).for_each(|number| deny_to(&number.to_string(), began, "a"));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX - DENIALS_TOLD_OF_USER_MAX);
+        deny(began + DENIALS_TOLD_PERIOD, "0");
+        assert_eq!(notices.take().len(), 1);
+        (2..1000).for_each(|period| deny(began + DENIALS_TOLD_PERIOD * period, "0"));
+        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX, "nobody took them meanwhile");
+    }
+}
