@@ -244,13 +244,14 @@ fn first_line(stdout: ChildStdout) -> String {
 
 /// Polls `condition` until it gives something; panics with `what` after `deadline`.
 pub fn until<T>(what: &str, deadline: Duration, mut condition: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + deadline;
+    let start = Instant::now();
     loop {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(Instant::now() < end, "not within {deadline:?}: {what}");
-        thread::park_timeout(Duration::from_millis(5));
+        assert!(start.elapsed() < deadline, "not within {deadline:?}: {what}");
+        // Many conditions start a process. Backing off leaves the CPU to what is awaited.
+        thread::park_timeout((start.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(200)));
     }
 }
 
