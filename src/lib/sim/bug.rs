@@ -1,60 +1,59 @@
-//! Mistakes on purpose, which only these shells know.
+//! Planted bugs, each with the invariant that must detect it.
 
-/// What a shell does wrong.
+use super::report::Invariant;
+use crate::partition::planted::DriverBug;
+
+/// A deliberate bug. The first two variants are in production code, the others in the simulated broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// A follower counts as having one record more than it has.
-    MarkOffByOne,
-    /// A follower counts as having all that is committed, so that it comes into the ISR at once.
-    IsrTooEarly,
-    /// A vote, and the term it was given in, is not synced.
-    VoteNotSynced,
-    /// A leader does not tell a follower where their logs part, so nothing is ever cut.
-    NothingCut,
-    /// A follower's position counts before its epoch is looked at.
-    StaleEpochAccepted,
-    /// A new leader does not know what producers wrote to the one before.
-    DedupeNotRebuilt,
-    /// A node that lost power says that it lost nothing.
-    CleanClaimed,
-    /// The controller answers before its records are committed.
-    AnsweredEarly,
-    /// Consumers are given all that the leader has.
-    ReadPastMark,
-    /// A follower comes into the ISR before it has what was there when the leader's epoch began.
+    /// A bug in the partition driver.
+    Driver(DriverBug),
+    /// A follower joins the ISR before it has reached the start offset of the leader's epoch.
     EpochStartIgnored,
-    /// A new coordinator does not read what the one before it wrote.
+    /// A Raft vote and its term are not synced.
+    VoteNotSynced,
+    /// A new leader does not recognize duplicates of batches that the previous leader wrote.
+    DedupeNotRebuilt,
+    /// A node that lost power registers as if it had lost no data.
+    CleanClaimed,
+    /// The controller responds before its records are committed.
+    AnsweredEarly,
+    /// A new group coordinator does not replay its log.
     GroupsForgotten,
-    /// A member counts as having given everything up whenever it reports.
-    GivenUpUnsaid,
-    /// A new coordinator does not carry out the ends that the one before it decided.
+    /// Every heartbeat counts as a revocation of all of the member's partitions.
+    RevocationAssumed,
+    /// A new transaction coordinator does not complete prepared transactions.
     EndsForgotten,
-    /// A transaction is over as soon as one of its partitions has the marker.
+    /// A transaction completes as soon as one of its partitions has the marker.
     OneMarkerEnough,
-    /// A replica that is to go deletes its log before others have all that it has.
+    /// A replica that is being removed deletes its log before the reassignment completes.
     GoneEarly,
-    /// More records are deleted than were asked for.
+    /// DeleteRecords deletes more than was requested.
     TooMuchDeleted,
 }
 
-impl Bug {
-    /// All of them.
-    pub const ALL: [Bug; 16] = [
-        Bug::MarkOffByOne,
-        Bug::IsrTooEarly,
-        Bug::VoteNotSynced,
-        Bug::NothingCut,
-        Bug::StaleEpochAccepted,
-        Bug::DedupeNotRebuilt,
-        Bug::CleanClaimed,
-        Bug::AnsweredEarly,
-        Bug::ReadPastMark,
-        Bug::EpochStartIgnored,
-        Bug::GroupsForgotten,
-        Bug::GivenUpUnsaid,
-        Bug::EndsForgotten,
-        Bug::OneMarkerEnough,
-        Bug::GoneEarly,
-        Bug::TooMuchDeleted,
-    ];
-}
+/// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a search; the test prints the new one.
+pub const PLANTED: &[(Bug, Invariant, u64)] = &[
+    (Bug::Driver(DriverBug::DivergenceIgnored), Invariant::LogMatching, 0),
+    (Bug::Driver(DriverBug::ReadPastHighWatermark), Invariant::CommittedReads, 0),
+    (Bug::Driver(DriverBug::TruncationSkipped), Invariant::Liveness, 0),
+    (Bug::Driver(DriverBug::TruncatedToHighWatermark), Invariant::Durability, 8),
+    (Bug::Driver(DriverBug::IsrMemberOmitted), Invariant::HighWatermark, 1),
+    (Bug::Driver(DriverBug::StaleEpochAccepted), Invariant::Durability, 8),
+    (Bug::Driver(DriverBug::ProgressOffByOne), Invariant::HighWatermark, 0),
+    (Bug::Driver(DriverBug::IsrJoinedEarly), Invariant::Durability, 0),
+    (Bug::Driver(DriverBug::IsolationIgnored), Invariant::SingleLeader, 0),
+    (Bug::Driver(DriverBug::BufferedWakeupLost), Invariant::Liveness, 0),
+    (Bug::Driver(DriverBug::TombstonesRemovedEarly), Invariant::Compaction, 0),
+    (Bug::EpochStartIgnored, Invariant::Durability, 3),
+    (Bug::VoteNotSynced, Invariant::SingleLeader, 1),
+    (Bug::DedupeNotRebuilt, Invariant::Idempotence, 1),
+    (Bug::CleanClaimed, Invariant::Durability, 4),
+    (Bug::AnsweredEarly, Invariant::HighWatermark, 0),
+    (Bug::GroupsForgotten, Invariant::GroupOwnership, 1),
+    (Bug::RevocationAssumed, Invariant::GroupOwnership, 0),
+    (Bug::EndsForgotten, Invariant::Liveness, 2),
+    (Bug::OneMarkerEnough, Invariant::Atomicity, 3),
+    (Bug::GoneEarly, Invariant::Durability, 3),
+    (Bug::TooMuchDeleted, Invariant::Durability, 3),
+];

@@ -1,16 +1,26 @@
-//! What must hold, looked at from outside: the checkers read logs and answers, never a core's own idea of them. Numbers as in design.md §5.
+//! The checkers. They read logs and responses, never the internal state of the code under test.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
+use super::report::{Invariant, Scenario, Violation};
 use crate::log::Log;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
-use crate::wire::records::{ControlType, split_batches};
+use crate::wire::records::{ControlType, Record, split_batches};
 
 /// One record, as it is found in a log.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Found {
     pub epoch: i32,
+    pub key: Vec<u8>,
+    /// Empty for a tombstone.
     pub value: Vec<u8>,
+}
+
+impl Found {
+    pub fn new(epoch: i32, record: &Record<'_>) -> Found {
+        Found { epoch, key: record.key.unwrap_or_default().to_vec(), value: record.value.unwrap_or_default().to_vec() }
+    }
 }
 
 impl std::fmt::Debug for Found {
@@ -35,7 +45,7 @@ pub fn records(log: &Log, from: Offset, upto: Offset) -> Vec<(i64, Found)> {
                 let record = record.expect("sound");
                 let offset = unpacked.offset_of(&record);
                 if at.get() <= offset && offset < upto.get() {
-                    found.push((offset, Found { epoch: batch.header().leader_epoch, value: record.value.unwrap_or_default().to_vec() }));
+                    found.push((offset, Found::new(batch.header().leader_epoch, &record)));
                 }
             }
             at = Offset::new(batch.header().last_offset()).expect("stamped").next().max(at);
@@ -82,8 +92,6 @@ pub struct Checks {
     acked: BTreeMap<(i32, i64), Vec<u8>>,
     /// Who wrote under each epoch (I4).
     leaders: BTreeMap<(i32, LeaderEpoch), BrokerId>,
-    /// The mark of each leader (I3).
-    marks: BTreeMap<(i32, LeaderEpoch, BrokerId, u32), Offset>,
     /// Who leads each term of the quorum, and who voted for whom by the terms it speaks of (I4).
     term_leaders: BTreeMap<u64, BrokerId>,
     terms: BTreeMap<BrokerId, u64>,
@@ -97,65 +105,80 @@ pub struct Checks {
     /// Up to where records were to be deleted.
     trimmed: BTreeMap<i32, i64>,
     /// What went wrong first.
-    pub broken: Option<String>,
+    pub broken: Option<Violation>,
+    pub scenarios: BTreeSet<Scenario>,
 }
 
 impl Checks {
-    pub fn fail(&mut self, what: impl FnOnce() -> String) {
-        if self.broken.is_none() {
-            self.broken = Some(what());
+    /// Records a violation, unless there was an earlier one.
+    pub fn fail(&mut self, invariant: Invariant, details: impl FnOnce() -> String) {
+        self.broken.get_or_insert_with(|| Violation { invariant, details: details() });
+    }
+
+    fn hold(&mut self, invariant: Invariant, holds: bool, details: impl FnOnce() -> String) {
+        if !holds {
+            self.fail(invariant, details);
         }
     }
 
-    fn hold(&mut self, holds: bool, what: impl FnOnce() -> String) {
-        if !holds {
-            self.fail(what);
+    /// Records whether the run has reached a scenario.
+    pub fn cover(&mut self, scenario: Scenario, is_reached: bool) {
+        if is_reached {
+            self.scenarios.insert(scenario);
         }
     }
 
     /// A node leads the quorum.
     pub fn leads_term(&mut self, node: BrokerId, term: u64) {
         let first = *self.term_leaders.entry(term).or_insert(node);
-        self.hold(first == node, || format!("I4: nodes {first} and {node} both lead term {term}"));
+        self.hold(Invariant::SingleLeader, first == node, || format!("nodes {first} and {node} both lead term {term}"));
     }
 
     /// A node says something in a term. Terms never fall, whatever became of the node's power: else it could vote twice.
     pub fn speaks(&mut self, node: BrokerId, term: u64) {
         let before = self.terms.insert(node, term).unwrap_or(0);
-        self.hold(before <= term, || format!("I4: node {node} was in term {before} and speaks of term {term} now"));
+        self.hold(Invariant::SingleLeader, before <= term, || format!("node {node} was in term {before} and speaks of term {term} now"));
     }
 
     /// A leader wrote.
     pub fn wrote(&mut self, partition: i32, epoch: LeaderEpoch, node: BrokerId) {
         let first = *self.leaders.entry((partition, epoch)).or_insert(node);
-        self.hold(first == node, || format!("I4: nodes {first} and {node} both lead partition {partition} in epoch {epoch}"));
+        self.hold(Invariant::SingleLeader, first == node, || {
+            format!("nodes {first} and {node} both lead partition {partition} in epoch {epoch}")
+        });
     }
 
     /// A replica's mark moved: what lies below it is for ever, and the same everywhere.
     pub fn mark_moved(&mut self, partition: i32, node: BrokerId, log: &Log, from: Offset, to: Offset) {
         for (offset, found) in records(log, from.max(log.start()), to) {
-            let known = self.committed.entry((partition, offset)).or_insert_with(|| found.clone()).clone();
-            self.hold(known == found, || format!("I2: node {node} has {found:?} at {partition}/{offset}, where {known:?} was committed"));
+            let known = self.committed.entry((partition, offset)).or_insert_with(|| found.clone());
+            if *known != found {
+                let known = known.clone();
+                self.fail(Invariant::LogMatching, || {
+                    format!("node {node} has {found:?} at {partition}/{offset}, where {known:?} was committed")
+                });
+            }
         }
     }
 
-    /// The mark of a leader.
-    pub fn leader_mark(&mut self, key: (i32, LeaderEpoch, BrokerId, u32), mark: Offset, end: Offset) {
-        let before = self.marks.insert(key, mark).unwrap_or(Offset::ZERO);
-        self.hold(before <= mark && mark <= end, || format!("I3: the mark of {key:?} went from {before} to {mark}, the log ends at {end}"));
+    /// A leader's high watermark moved from `moved.start` to `moved.end`.
+    pub fn leader_mark(&mut self, leader: (i32, LeaderEpoch, BrokerId), moved: Range<Offset>, end: Offset) {
+        self.hold(Invariant::HighWatermark, moved.start <= moved.end && moved.end <= end, || {
+            format!("the high watermark of {leader:?} moved {moved:?}; the log ends at {end}")
+        });
     }
 
     /// A member of the ISR lacks something below its leader's mark.
     pub fn member_behind(&mut self, partition: i32, node: BrokerId, mark: Offset, end: Offset) {
-        self.fail(|| {
-            format!("I3: the mark of partition {partition} is {mark}, and node {node} in the ISR does not have that; it ends at {end}")
+        self.fail(Invariant::HighWatermark, || {
+            format!("the mark of partition {partition} is {mark}, and node {node} in the ISR does not have that; it ends at {end}")
         });
     }
 
     /// A leader takes everything up to there for committed; so many replicas hold it.
     pub fn held(&mut self, partition: i32, end: Offset, holders: usize, required: usize) {
-        self.hold(required <= holders, || {
-            format!("I7: {partition}/{end} is acknowledged while {holders} replicas have it, not {required}")
+        self.hold(Invariant::MinInSync, required <= holders, || {
+            format!("{partition}/{end} is acknowledged while {holders} replicas have it, not {required}")
         });
     }
 
@@ -177,13 +200,17 @@ impl Checks {
 
     /// A consumer was given a record; it expected none before `expected`.
     pub fn consumed(&mut self, partition: i32, offset: i64, found: &Found, expected: i64) {
-        self.hold(expected <= offset, || format!("I6: a consumer of partition {partition} got {offset} after {expected}"));
+        self.hold(Invariant::CommittedReads, expected <= offset, || {
+            format!("a consumer of partition {partition} got {offset} after {expected}")
+        });
         let kept_from = self.kept_from(partition).max(expected);
         let skipped = self.committed.range((partition, kept_from)..(partition, offset.max(kept_from))).next().map(|((_, at), _)| *at);
-        self.hold(skipped.is_none(), || format!("I6: a consumer of partition {partition} got {offset}, and {skipped:?} never"));
+        self.hold(Invariant::CommittedReads, skipped.is_none(), || {
+            format!("a consumer of partition {partition} got {offset}, and {skipped:?} never")
+        });
         let known = self.committed.get(&(partition, offset)).cloned();
-        self.hold(known.as_ref() == Some(found), || {
-            format!("I6: a consumer got {found:?} at {partition}/{offset}, committed is {known:?}")
+        self.hold(Invariant::CommittedReads, known.as_ref() == Some(found), || {
+            format!("a consumer got {found:?} at {partition}/{offset}, committed is {known:?}")
         });
     }
 
@@ -195,20 +222,22 @@ impl Checks {
 
     /// A member of the ISR lacks something that was committed: it could lead.
     pub fn member_lacks(&mut self, partition: i32, node: BrokerId, end: Offset, committed: Offset) {
-        self.fail(|| {
-            format!("I1: node {node} is in the ISR of partition {partition} with a log that ends at {end}; committed is {committed}")
+        self.fail(Invariant::Durability, || {
+            format!("node {node} is in the ISR of partition {partition} with a log that ends at {end}; committed is {committed}")
         });
     }
 
     /// A member was told that a shared partition is its own.
     pub fn owns(&mut self, partition: i32, generation: i32, member: &str) {
         let first = self.owners.entry((generation, partition)).or_insert_with(|| member.to_owned()).clone();
-        self.hold(first == member, || format!("I8: {first} and {member} both own shared partition {partition} in generation {generation}"));
+        self.hold(Invariant::GroupOwnership, first == member, || {
+            format!("{first} and {member} both own shared partition {partition} in generation {generation}")
+        });
     }
 
     /// Two members that are alive read the same partition, of which the coordinator says whose it is.
     pub fn both_read(&mut self, partition: i32, one: i32, other: i32) {
-        self.fail(|| format!("I8: {one} still reads shared partition {partition}, and {other} was given it"));
+        self.fail(Invariant::GroupOwnership, || format!("{one} still reads shared partition {partition}, and {other} was given it"));
     }
 
     /// A coordinator tells members what is theirs in a generation.
@@ -220,8 +249,8 @@ impl Checks {
     /// late of what it took before.
     pub fn position_kept(&mut self, partition: i32, offset: i64, generation: i32, is_present: bool) {
         let newest = self.generation;
-        self.hold(!is_present || newest <= generation, || {
-            format!("I8: a position in shared partition {partition} was taken from generation {generation}, when {newest} had begun")
+        self.hold(Invariant::GroupOwnership, !is_present || newest <= generation, || {
+            format!("a position in shared partition {partition} was taken from generation {generation}, when {newest} had begun")
         });
         let known = self.positions.entry(partition).or_insert(offset);
         *known = offset.max(*known);
@@ -230,8 +259,8 @@ impl Checks {
     /// The present coordinator says where to go on.
     pub fn position_told(&mut self, partition: i32, offset: i64) {
         let known = self.positions.get(&partition).copied().unwrap_or(-1);
-        self.hold(known <= offset, || {
-            format!("I8: position {known} in shared partition {partition} was taken, {offset} is told to whoever owns it next")
+        self.hold(Invariant::GroupOwnership, known <= offset, || {
+            format!("position {known} in shared partition {partition} was taken, {offset} is told to whoever owns it next")
         });
     }
 
@@ -240,31 +269,31 @@ impl Checks {
         // Where a log begins nodes may learn late, or forget when they start anew.
         let Some((_, first)) = logs.iter().max_by_key(|(_, log)| log.start()) else { return };
         let (from, kept_from) = (first.start(), self.kept_from(partition));
-        self.hold(from.get() <= kept_from, || format!("I1: partition {partition} begins at {from}, and was to begin at {kept_from}"));
+        self.hold(Invariant::Durability, from.get() <= kept_from, || {
+            format!("partition {partition} begins at {from}, and was to begin at {kept_from}")
+        });
         let reference = records(first, from, first.end());
         for (node, log) in logs {
             let here = records(log, from, log.end());
-            self.hold(here == reference, || format!("I2: the log of node {node} for partition {partition} differs"));
+            self.hold(Invariant::LogMatching, here == reference, || format!("the log of node {node} for partition {partition} differs"));
         }
-        let rising = reference.windows(2).all(|pair| pair[0].1.epoch <= pair[1].1.epoch && pair[0].0 < pair[1].0);
-        self.hold(rising, || format!("I5: epochs or offsets fall in partition {partition}"));
+        self.check_order(partition, &reference);
         let by_offset: BTreeMap<i64, &Found> = reference.iter().map(|(offset, found)| (*offset, found)).collect();
         let committed: Vec<_> =
             self.committed.range((partition, from.get())..(partition + 1, 0)).map(|((_, o), f)| (*o, f.clone())).collect();
         for (offset, found) in committed {
             let here = by_offset.get(&offset).copied();
-            self.hold(here == Some(&found), || format!("I2: {found:?} was visible at {partition}/{offset}, now there is {here:?}"));
+            self.hold(Invariant::LogMatching, here == Some(&found), || {
+                format!("{found:?} was visible at {partition}/{offset}, now there is {here:?}")
+            });
         }
         let acked: Vec<_> = self.acked.range((partition, from.get())..(partition + 1, 0)).map(|((_, o), v)| (*o, v.clone())).collect();
         for (offset, value) in acked {
             let here = by_offset.get(&offset).copied();
-            self.hold(here.map(|found| &found.value) == Some(&value), || {
+            self.hold(Invariant::Durability, here.map(|found| &found.value) == Some(&value), || {
                 let value = String::from_utf8_lossy(&value);
-                format!("I1: {value:?} was acknowledged at {partition}/{offset}, now there is {here:?}")
+                format!("{value:?} was acknowledged at {partition}/{offset}, now there is {here:?}")
             });
-        }
-        if idempotent.is_empty() {
-            return;
         }
         // A value is "producer number": an idempotent producer's stand there once, in order.
         let mut last: BTreeMap<i32, u64> = BTreeMap::new();
@@ -277,9 +306,42 @@ impl Checks {
             let (producer, number) = (producer.parse().expect("a number"), number.trim_end().parse().expect("a number"));
             if idempotent.contains(&producer) {
                 let before = last.insert(producer, number);
-                self.hold(before < Some(number), || format!("I11: {text} stands at {partition}/{offset}, after {before:?}"));
+                self.hold(Invariant::Idempotence, before < Some(number), || {
+                    format!("{text} stands at {partition}/{offset}, after {before:?}")
+                });
             }
         }
+    }
+
+    /// The final check of one replica of a compacted partition. Replicas compact independently, so each is compared with the history.
+    pub fn compacted_settled(&mut self, partition: i32, node: BrokerId, log: &Log) {
+        let stored = records(log, log.start(), log.end());
+        self.check_order(partition, &stored);
+        let changed = stored.iter().find(|(offset, found)| self.committed.get(&(partition, *offset)) != Some(found));
+        self.hold(Invariant::LogMatching, changed.is_none(), || {
+            format!("node {node} has uncommitted {changed:?} in partition {partition}")
+        });
+        let history = self.committed.range((partition, 0)..(partition + 1, 0)).map(|((_, offset), found)| (*offset, found));
+        let has_shrunk = stored.len() < history.clone().count();
+        let expected: BTreeMap<_, _> = history.map(|(offset, found)| (&found.key, (offset, found.value.is_empty()))).collect();
+        let latest: BTreeMap<_, _> = stored.iter().map(|(offset, found)| (&found.key, *offset)).collect();
+        let has_expired = latest.len() < expected.len();
+        let wrong = expected.into_iter().find_map(|(key, (offset, is_tombstone))| {
+            let found = latest.get(key).copied();
+            (found != Some(offset) && !(is_tombstone && found.is_none())).then_some((offset, found))
+        });
+        if let Some((offset, found)) = wrong {
+            self.fail(Invariant::Compaction, || {
+                format!("a key was last written at {partition}/{offset}, but node {node} has it at {found:?}")
+            });
+        }
+        self.cover(Scenario::RecordsCompacted, has_shrunk);
+        self.cover(Scenario::TombstoneExpired, has_expired);
+    }
+
+    fn check_order(&mut self, partition: i32, records: &[(i64, Found)]) {
+        let rising = records.windows(2).all(|pair| pair[0].1.epoch <= pair[1].1.epoch && pair[0].0 < pair[1].0);
+        self.hold(Invariant::LogOrder, rising, || format!("epochs or offsets fall in partition {partition}"));
     }
 
     /// A writer was told how its transaction ended.
@@ -298,8 +360,8 @@ impl Checks {
             let counts: Vec<usize> = seen.iter().map(|seen| seen.get(transaction).copied().unwrap_or(0)).collect();
             let told = self.told.get(transaction).copied();
             let committed = told.unwrap_or_else(|| counts.iter().any(|count| 0 < *count));
-            self.hold(counts.iter().all(|count| *count == usize::from(committed)), || {
-                format!("I10: transaction {transaction:?} is seen {counts:?} times in its partitions; its writer was told {told:?}")
+            self.hold(Invariant::Atomicity, counts.iter().all(|count| *count == usize::from(committed)), || {
+                format!("transaction {transaction:?} is seen {counts:?} times in its partitions; its writer was told {told:?}")
             });
         }
     }
@@ -315,7 +377,7 @@ impl Checks {
         gone.filter_map(|(_, found)| numbers(found)).collect()
     }
 
-    pub fn counts(&self) -> (usize, usize) {
-        (self.acked.len(), self.committed.len())
+    pub fn acked_count(&self) -> usize {
+        self.acked.len()
     }
 }

@@ -6,15 +6,19 @@ use bytes::Bytes;
 
 use super::checks::{Checks, Found};
 use super::node::Message;
+use super::partition::KEYED_PARTITION;
 use crate::replica::Acks;
 use crate::types::Offset;
-use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp, split_batches};
+use crate::wire::records::{BatchBuilder, BatchOptions, Header, ProducerStamp, split_batches};
 
 /// What a client wants to happen: a message to whoever leads a partition.
 pub type Wish = (i32, Message);
 
 /// How many batches of one idempotent producer are in flight at most, counted from the oldest: so many are remembered (KIP-98).
 const IN_FLIGHT_MAX: u64 = 5;
+
+/// Makes a batch large enough for the log to buffer it.
+const PADDING: &[Header<'static>] = &[Header { key: b"padding", value: Some(&[0; 4096]) }];
 
 /// A producer. One that is idempotent does not wait for an answer before it sends the next batch.
 pub struct Producer {
@@ -109,8 +113,16 @@ impl Producer {
         if self.idempotent {
             builder.set_producer(ProducerStamp { id: i64::from(self.id), epoch: 0, base_sequence: self.sequence });
         }
+        let mut headers = if random.u32(0..40) == 0 { PADDING } else { &[] };
         for value in &values {
-            builder.append(1, None, Some(value), &[]).expect("room");
+            if self.partition == KEYED_PARTITION {
+                // The keys in use keep changing, so that later writes do not hide a lost value or tombstone.
+                let key = (self.next_number / 4 + random.u64(0..6)).to_be_bytes();
+                let is_tombstone = random.u32(0..3) == 0;
+                builder.append(1, Some(&key), (!is_tombstone).then_some(value.as_slice()), &[]).expect("room");
+            } else {
+                builder.append(1, None, Some(value), std::mem::take(&mut headers)).expect("room");
+            }
         }
         self.next_number += count;
         self.sequence += i32::try_from(count).expect("few");
@@ -182,7 +194,7 @@ impl Consumer {
                 let record = record.expect("sound");
                 let offset = unpacked.offset_of(&record);
                 if self.at.get() <= offset {
-                    let found = Found { epoch: unpacked.header().leader_epoch, value: record.value.unwrap_or_default().to_vec() };
+                    let found = Found::new(unpacked.header().leader_epoch, &record);
                     checks.consumed(self.partition, offset, &found, self.at.get());
                     self.at = Offset::new(offset).expect("positive").next();
                 }

@@ -8,13 +8,13 @@ use bytes::Bytes;
 
 use super::bug::Bug;
 use super::node::{Around, Message, Run};
-use super::partition::Part;
+use super::partition::SimPartition;
 use crate::group::{
     AppendFailure, AppendId, Beat, Beaten, ClusterView, CommitOffsets, Committed, ConsumerRules, Effect, Event, Generation, GroupError,
     GroupRules, Groups, Join, Leaving, MemberId, Now, OffsetToCommit, Protocol, Record, Reply, Sync, Ticket, Whom,
 };
 use crate::log::Log;
-use crate::replica::{Acks, Outcome};
+use crate::replica::Outcome;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
 
@@ -129,16 +129,16 @@ fn shared(partition: i32) -> TopicPartition {
 
 /// Has the node coordinate the group where, and only where, it leads the partition, and once it knows that what it reads is committed.
 pub fn keep(run: &mut Run, now: Now, bug: Option<Bug>) {
-    let Some(part) = run.parts.get(&GROUP_PARTITION).filter(|part| part.replica.is_leader()) else {
+    let Some(part) = run.parts.get(&GROUP_PARTITION).filter(|part| part.replica().is_leader()) else {
         run.coordinator = None;
         return;
     };
-    let epoch = part.replica.assignment().leader_epoch;
+    let epoch = part.replica().assignment().leader_epoch;
     let coordinator = match run.coordinator.take().filter(|coordinator| coordinator.epoch == epoch) {
         Some(coordinator) => coordinator,
         None => Coordinator {
             epoch,
-            settled_at: part.log.end(),
+            settled_at: part.log().end(),
             groups: None,
             knows_cluster: false,
             waiting: BTreeMap::new(),
@@ -147,11 +147,11 @@ pub fn keep(run: &mut Run, now: Now, bug: Option<Bug>) {
         },
     };
     let coordinator = run.coordinator.insert(coordinator);
-    if coordinator.groups.is_none() && coordinator.settled_at <= part.replica.high_watermark() {
+    if coordinator.groups.is_none() && coordinator.settled_at <= part.replica().high_watermark() {
         let rules = GroupRules { session_timeout_ms_min: SESSION_MS, new_member_join_timeout_ms: 1_000, ..GroupRules::default() };
         let mut groups = Groups::new(Arc::new(rules));
         if bug != Some(Bug::GroupsForgotten) {
-            replay(&part.log, &mut groups);
+            replay(part.log(), &mut groups);
         }
         let mut effects = Vec::new();
         groups.replayed(now, Arc::new(cluster()), &mut effects);
@@ -207,7 +207,7 @@ pub fn ask(run: &mut Run, from: (i32, u64), asked: Asked, tick: Tick, around: &m
     }
     coordinator.waiting.insert(ticket, Waits { client, call, generation, offsets, is_newer });
     let mut event = event(ticket, asked);
-    if let (Event::Beat(_, beat), Some(Bug::GivenUpUnsaid)) = (&mut event, around.bug) {
+    if let (Event::Beat(_, beat), Some(Bug::RevocationAssumed)) = (&mut event, around.bug) {
         beat.holds = Some(BTreeSet::new());
     }
     step(run, event, tick, around);
@@ -266,19 +266,13 @@ fn step(run: &mut Run, event: Event, tick: Tick, around: &mut Around<'_>) {
 }
 
 /// Appends under this leadership alone; what follows is left with the partition.
-fn append(part: &mut Part, epoch: LeaderEpoch, records: &[Record], call: u64, tick: Tick, around: &mut Around<'_>) -> bool {
+fn append(part: &mut SimPartition, epoch: LeaderEpoch, records: &[Record], call: u64, tick: Tick, around: &mut Around<'_>) -> bool {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for record in records {
         let (key, value) = record.encode();
         builder.append(1, Some(&key), value.as_deref(), &[]).expect("room");
     }
-    if part.replica.assignment().leader_epoch != epoch {
-        return false;
-    }
-    let mut effects = Vec::new();
-    let done = part.produce(tick, &Bytes::from(builder.finish()), Acks::All, None, (COORDINATOR, call), &mut effects);
-    around.left.extend(effects.into_iter().map(|effect| (GROUP_PARTITION, effect)));
-    done.is_some()
+    part.produce_as_coordinator(tick, builder.finish().into(), epoch, call, around)
 }
 
 impl Coordinator {

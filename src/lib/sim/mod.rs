@@ -1,19 +1,19 @@
-//! A whole cluster in one thread, from one seed: the real cores, real logs and a real quorum per node, on a network, disks and clocks that
-//! fail as the seed says, with clients, and with checkers that look on from outside. Owns the shells that stand for `broker/`; must never
-//! know threads, sockets or sleeps.
+//! A deterministic simulation of a whole cluster on one thread. It runs the production partition driver, logs, Raft quorum, controller
+//! and coordinator state machines. A seed decides all network, disk, clock and process faults, and checkers verify the invariants.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `world.rs` | one run: time, the network, what goes wrong, and the calm at the end |
-//! | `node.rs`, `partition.rs` | a node's shell: quorum, image, controller; a partition's log and replica |
-//! | `clients.rs`, `members.rs`, `reporters.rs` | producers and consumers; members that assign among themselves, and such that the coordinator assigns to |
-//! | `groups.rs` | the shell of the groups' coordinator |
-//! | `writers.rs`, `transactions.rs` | producers with transactions; the shell of their coordinator |
-//! | `disk.rs` | the disk under the quorum, and what a loss of power does to a log's files |
-//! | `checks.rs` | what must hold (I1-I11) |
-//! | `bug.rs` | mistakes that the shells make when they are told to: each must be found |
+//! | `world.rs` | one run: time, the network, fault injection, and the final recovery phase |
+//! | `node.rs` | a simulated broker: quorum, metadata, controller, heartbeats |
+//! | `partition.rs` | request handling around the partition driver |
+//! | `groups.rs`, `transactions.rs` | request handling around the two coordinators |
+//! | `clients.rs`, `writers.rs` | producers and consumers; transactional producers |
+//! | `members.rs`, `reporters.rs` | group members of the classic and the consumer protocol |
+//! | `disk.rs` | the quorum's disk, and the effect of a power loss on a log |
+//! | `checks.rs`, `report.rs` | the checkers; the list of invariants |
+//! | `bug.rs` | planted bugs that the checkers must detect |
 //!
-//! `KLOG_SIM_SEEDS=5..900 cargo test sim::` runs a range of seeds; a failing seed prints the line that replays it.
+//! `KLOG_SIM_SEEDS=5..900 cargo test --lib sim::tests::invariants` runs a range of seeds. A failure prints the command that replays it.
 
 mod bug;
 mod checks;
@@ -23,6 +23,7 @@ mod groups;
 mod members;
 mod node;
 mod partition;
+mod report;
 mod reporters;
 #[cfg(test)]
 mod tests;

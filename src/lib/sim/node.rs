@@ -1,33 +1,37 @@
 //! One node: its quorum, the image that it has applied, the controller where it leads, and its replicas. The shell that stands for `broker/`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::bug::Bug;
 use super::checks::Checks;
 use super::disk::SimDisk;
-use super::groups::{self, Asked, COORDINATOR, Coordinator, Told};
-use super::partition::{Fetch, Next, Opening, Part, Said, folder_of};
+use super::groups::{self, Asked, Coordinator, Told};
+use super::partition::{FetchRequest, FetchResponse, OpenParams, ProduceRequest, SimPartition, folder_of};
+use super::report::Scenario;
 use super::transactions;
 use crate::config::{BrokerConfig, Settings};
-use crate::controller::{self, BrokerLife, ClusterImage, Command, IsrChange, Leases, Logs, Record, Refusal, Registration, Reply, Rules};
+use crate::controller::{self, BrokerLife, ClusterImage, Command, Leases, Logs, Record, Registration, Reply, Rules};
 use crate::log::Shutdown;
+use crate::partition::{AppendParams, IsrProposal, Look, active_brokers, assignment_of, is_adding_replica, isr_answer_of};
 use crate::raft::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig};
-use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, IsrAnswer, Outcome, ReplicaRules};
+use crate::replica::{Acks, IsrAnswer, Outcome, ReplicaRules};
 use crate::txn;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Tick, TransactionalId, Uuid, WallMs};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TransactionalId, Uuid};
 
 /// What travels. Addresses below 100 are nodes.
 #[derive(Clone, Debug)]
 pub enum Message {
     Raft(Bytes),
     Heartbeat { life: BrokerLife, applied: u64 },
+    HeartbeatResponse,
     Ask { call: u64, command: Command },
     Answer { call: u64, reply: Reply },
-    Fetch { partition: i32, fetch: Fetch },
-    Said { partition: i32, asked: CopyAsk, said: Said },
+    Fetch { partition: i32, request: FetchRequest },
+    FetchResponse { partition: i32, request: FetchRequest, response: FetchResponse },
     Produce { call: u64, partition: i32, bytes: Bytes, acks: Acks },
     Produced { call: u64, first: Option<Offset> },
     Read { call: u64, partition: i32, from: Offset },
@@ -49,6 +53,7 @@ pub struct Truth {
 pub struct Around<'a> {
     pub now: u64,
     pub bug: Option<Bug>,
+    pub expires_tombstones: bool,
     pub checks: &'a mut Checks,
     pub truth: &'a mut Truth,
     pub random: &'a mut fastrand::Rng,
@@ -57,8 +62,9 @@ pub struct Around<'a> {
     pub marks: Vec<(i32, LeaderEpoch, Offset)>,
     /// Records that every member of the ISR is said to have.
     pub committed: Vec<(i32, Offset)>,
-    /// What a partition's core wants done for the coordinator's appends, and those of them that have an end.
-    pub left: Vec<(i32, Effect)>,
+    /// A follower truncated its log.
+    pub truncated: bool,
+    /// The coordinators' appends that have completed.
     pub ended: Vec<(u64, Outcome)>,
     /// The cluster's state changed.
     pub decided: bool,
@@ -98,7 +104,12 @@ pub struct Run {
     in_flight: Option<(Proposed, Replies)>,
     pub epoch: Option<BrokerEpoch>,
     incarnation: Uuid,
-    pub parts: BTreeMap<i32, Part>,
+    pub parts: BTreeMap<i32, SimPartition>,
+    /// The peers whose processes are known to have exited.
+    pub exited_peers: BTreeSet<BrokerId>,
+    /// When the controller last responded to a heartbeat.
+    contact_at: u64,
+    maintenance_at: u64,
     pub coordinator: Option<Coordinator>,
     pub transactions: Option<transactions::Coordinator>,
     proposals: BTreeMap<u64, (i32, LeaderEpoch, i32, u64)>,
@@ -113,10 +124,10 @@ pub struct Run {
 type Replies = Vec<(Option<(i32, u64)>, Reply)>;
 
 const LEASE_MS: u64 = 600;
+/// The interval of compaction, and of reminding the partitions of exited peers.
+const MAINTENANCE_MS: u64 = 100;
 
-fn index(n: i32) -> PartitionIndex {
-    PartitionIndex::new(n).expect("not negative")
-}
+static BROKER_CONFIG: LazyLock<BrokerConfig> = LazyLock::new(BrokerConfig::default);
 
 impl Node {
     pub fn new(id: BrokerId, voters: &[BrokerId], folder: PathBuf, rules: ReplicaRules, bug: Option<Bug>, rate: u64) -> Node {
@@ -164,6 +175,9 @@ impl Node {
             epoch: None,
             incarnation: Uuid::from_bytes(around.random.u128(..).to_be_bytes()),
             parts: BTreeMap::new(),
+            exited_peers: BTreeSet::new(),
+            contact_at: around.now,
+            maintenance_at: 0,
             coordinator: None,
             transactions: None,
             proposals: BTreeMap::new(),
@@ -181,7 +195,7 @@ impl Node {
     pub fn end(&mut self) {
         let Some(run) = self.run.take() else { return };
         // A process that ended before it opened its logs leaves them as the one before did.
-        self.tails.extend(run.parts.iter().map(|(index, part)| (*index, part.log.end())));
+        self.tails.extend(run.parts.iter().map(|(index, part)| (*index, part.log().end())));
         if !run.parts.is_empty() {
             self.shutdown = Shutdown::ProcessDied;
         }
@@ -200,16 +214,13 @@ impl Node {
         }
         if run.note_at <= around.now {
             run.note_at = around.now + 300;
-            self.noted_marks = run.parts.iter().map(|(index, part)| (*index, part.replica.high_watermark())).collect();
+            self.noted_marks = run.parts.iter().map(|(index, part)| (*index, part.replica().high_watermark())).collect();
         }
         let late: Vec<u64> = run.proposals.iter().filter(|(_, (.., at))| *at <= around.now).map(|(call, _)| *call).collect();
         for call in late {
             self.isr_answered(call, IsrAnswer::Unanswered, around);
         }
-        let partitions: Vec<i32> = self.run.as_ref().map(|run| run.parts.keys().copied().collect()).unwrap_or_default();
-        for partition in partitions {
-            self.poll_part(partition, tick, around);
-        }
+        self.poll_partitions(tick, around);
         if let Some(run) = &mut self.run {
             groups::poll(run, tick, around);
             transactions::poll(run, tick, around);
@@ -220,9 +231,12 @@ impl Node {
     fn poll_life(&mut self, around: &mut Around<'_>) {
         let noted = if self.unclean && around.bug != Some(Bug::CleanClaimed) { None } else { self.noted_epoch };
         let Some(run) = &mut self.run else { return };
+        if around.now < if run.epoch.is_some() { run.heartbeat_at } else { run.register_at } {
+            return;
+        }
         let Some(controller) = run.quorum.status().leader.map(|id| id.get()) else { return };
         match run.epoch {
-            None if run.register_at <= around.now => {
+            None => {
                 run.register_at = around.now + 150;
                 run.register_call = run.next_call;
                 run.next_call += 1;
@@ -238,29 +252,33 @@ impl Node {
                 };
                 around.sends.push((controller, Message::Ask { call: run.register_call, command: Command::RegisterBroker(registration) }));
             }
-            Some(epoch) if run.heartbeat_at <= around.now => {
+            Some(epoch) => {
                 run.heartbeat_at = around.now + 100;
                 around.sends.push((controller, Message::Heartbeat { life: BrokerLife { broker: self.id, epoch }, applied: run.applied }));
             }
-            None | Some(_) => (),
         }
     }
 
-    fn poll_part(&mut self, partition: i32, tick: Tick, around: &mut Around<'_>) {
-        let me = self.id;
+    fn poll_partitions(&mut self, tick: Tick, around: &mut Around<'_>) {
         let Some((run, epoch)) = self.run.as_mut().and_then(|run| run.epoch.map(|epoch| (run, epoch))) else { return };
-        let Some(part) = run.parts.get_mut(&partition) else { return };
-        let may_ask = part.ask_from <= around.now && part.asked_at.is_none_or(|at| at + 300 <= around.now);
-        if let Some(ask) = part.replica.copy_ask(part.log.latest_epoch()).filter(|_| may_ask) {
-            part.asked_at = Some(around.now);
-            let fetch = Fetch { ask, by: me, broker_epoch: epoch, start: part.log.start(), range: false };
-            around.sends.push((ask.leader.get(), Message::Fetch { partition, fetch }));
+        // Without contact to a controller, a node keeps serving only if too few peers are alive to elect one without it.
+        let live_peers_count = self.voters.len() - 1 - run.exited_peers.len();
+        let is_isolated = run.contact_at + LEASE_MS <= around.now && self.voters.len() / 2 < live_peers_count;
+        for part in run.parts.values_mut() {
+            part.set_isolated(tick, is_isolated);
+            part.poll(tick, epoch, around);
         }
-        let mut effects = Vec::new();
-        if part.replica.next_deadline().is_some_and(|at| at <= tick) {
-            part.step(tick, Event::Timer, &mut effects);
+        if around.now < run.maintenance_at {
+            return;
         }
-        self.effects(partition, effects, around);
+        run.maintenance_at = around.now + MAINTENANCE_MS;
+        for part in run.parts.values_mut() {
+            run.exited_peers.iter().for_each(|id| part.driver().handle_broker_exit(tick, *id));
+            // A broker compacts only with metadata that is much younger than `delete.retention.ms`. Here that means current metadata.
+            if run.applied == around.truth.index {
+                part.compact(around);
+            }
+        }
     }
 
     /// Takes a message.
@@ -280,6 +298,7 @@ impl Node {
             Message::Heartbeat { life, applied } if run.leads => {
                 let Some(broker) = run.image.broker(life.broker).filter(|broker| broker.epoch == life.epoch) else { return };
                 run.leases.heard(tick, life);
+                around.sends.push((from, Message::HeartbeatResponse));
                 if broker.fenced && life.epoch.get() <= i64::try_from(applied).expect("few") {
                     run.queue.push((Command::UnfenceBroker(life), None));
                 }
@@ -287,33 +306,25 @@ impl Node {
             Message::Ask { call, command } if run.leads => run.queue.push((command, Some((from, call)))),
             Message::Heartbeat { .. } | Message::Ask { .. } => (),
             Message::Answer { call, reply } => self.answered(call, reply, around),
-            Message::Fetch { partition, fetch } => {
+            Message::HeartbeatResponse => run.contact_at = around.now,
+            Message::Fetch { partition, request } => {
                 let Some(part) = run.parts.get_mut(&partition) else { return };
-                let mut effects = Vec::new();
-                let said = part.fetch(tick, &fetch, around.bug, &mut effects);
-                around.sends.push((from, Message::Said { partition, asked: fetch.ask, said }));
-                self.effects(partition, effects, around);
+                part.serve_follower(request, Look::First { at: tick }, around);
             }
-            Message::Said { partition, asked, said } => self.said(partition, &asked, &said, around),
+            Message::FetchResponse { partition, request, response } => {
+                let Some(part) = run.parts.get_mut(&partition) else { return };
+                part.handle_fetch_response(tick, &request, &response, around);
+            }
             Message::Produce { call, partition, bytes, acks } => {
                 let Some(part) = run.parts.get_mut(&partition) else { return };
-                let mut effects = Vec::new();
-                let done = part.produce(tick, &bytes, acks, around.bug, (from, call), &mut effects);
-                if done.is_some() {
-                    around.checks.wrote(partition, part.replica.assignment().leader_epoch, self.id);
+                let params = AppendParams { epoch: None, acks, may_buffer: around.random.bool() };
+                if !part.produce(tick, bytes, ProduceRequest { client: from, call, params }, around) && acks != Acks::None {
+                    around.sends.push((from, Message::Produced { call, first: None }));
                 }
-                if !matches!(done, Some((_, Some(_)))) && acks != Acks::None {
-                    around.sends.push((from, Message::Produced { call, first: done.map(|(first, _)| first) }));
-                }
-                self.effects(partition, effects, around);
             }
-            Message::Read { call, partition, from: at } => {
-                let Some(part) = run.parts.get_mut(&partition).filter(|part| part.replica.is_leader()) else { return };
-                let upper = if around.bug == Some(Bug::ReadPastMark) { part.log.end() } else { part.replica.high_watermark() };
-                // Who wants what was deleted goes on with what is left.
-                let at = at.max(part.log.start());
-                let slice = if at < upper { part.log.read(at, 4096, upper, true).ok().flatten() } else { None };
-                around.sends.push((from, Message::ReadAnswer { call, bytes: slice.map(|slice| slice.to_vec().expect("reads").into()) }));
+            Message::Read { call, partition, from: offset } => {
+                let Some(part) = run.parts.get_mut(&partition) else { return };
+                around.sends.push((from, Message::ReadAnswer { call, bytes: part.serve_consumer(offset) }));
             }
             Message::Group { call, asked } => groups::ask(run, (from, call), asked, tick, around),
             Message::Txn { call, id, ask } => transactions::ask(run, (from, call), id, ask, tick, around),
@@ -323,89 +334,22 @@ impl Node {
         self.control(around);
     }
 
-    fn said(&mut self, partition: i32, asked: &CopyAsk, said: &Said, around: &mut Around<'_>) {
-        let (tick, me) = (self.tick(around.now), self.id);
-        let Some((run, epoch)) = self.run.as_mut().and_then(|run| run.epoch.map(|epoch| (run, epoch))) else { return };
-        let Some(part) = run.parts.get_mut(&partition) else { return };
-        part.asked_at = None;
-        let mut effects = Vec::new();
-        match part.copied(tick, asked, said, &mut effects) {
-            Next::AskOn => part.ask_from = around.now,
-            Next::Rest => part.ask_from = around.now + 50,
-            Next::AskRange => {
-                part.asked_at = Some(around.now);
-                let fetch = Fetch { ask: *asked, by: me, broker_epoch: epoch, start: part.log.start(), range: true };
-                around.sends.push((asked.leader.get(), Message::Fetch { partition, fetch }));
-            }
-        }
-        self.effects(partition, effects, around);
-    }
-
-    /// Carries out what a replica's core wants, and shows its mark to the checkers.
-    fn effects(&mut self, partition: i32, effects: Vec<Effect>, around: &mut Around<'_>) {
-        let (me, life) = (self.id, self.life);
-        let Some(run) = &mut self.run else { return };
-        let Some(part) = run.parts.get_mut(&partition) else { return };
-        for effect in effects {
-            match effect {
-                Effect::Complete { ticket, outcome } => {
-                    let Some(waiter) = part.waiting.remove(&ticket) else { continue };
-                    let committed = outcome == Outcome::Committed;
-                    if committed {
-                        around.committed.push((partition, waiter.end));
-                    }
-                    if waiter.client == COORDINATOR {
-                        around.ended.push((waiter.call, outcome));
-                        continue;
-                    }
-                    around.sends.push((waiter.client, Message::Produced { call: waiter.call, first: committed.then_some(waiter.first) }));
-                }
-                Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
-                    let call = run.next_call;
-                    run.next_call += 1;
-                    run.proposals.insert(call, (partition, leader_epoch, partition_epoch, around.now + 250));
-                    let image = &run.image;
-                    let member = |(id, seen): (&BrokerId, &Option<BrokerEpoch>)| {
-                        let epoch = seen.or_else(|| image.broker(*id).map(|broker| broker.epoch))?;
-                        Some(BrokerLife { broker: *id, epoch })
-                    };
-                    let topic = part.log.topic_id();
-                    let isr = isr.iter().filter_map(member).collect();
-                    let change = IsrChange { topic, index: index(partition), leader_epoch, partition_epoch, isr };
-                    let (Some(epoch), Some(controller)) = (run.epoch, run.quorum.status().leader) else { continue };
-                    let command = Command::AlterPartitions { from: BrokerLife { broker: me, epoch }, changes: vec![change] };
-                    around.sends.push((controller.get(), Message::Ask { call, command }));
-                }
-                Effect::RaiseStart(to) => _ = part.log.advance_start(to),
-                Effect::HighWatermarkMoved(_) | Effect::LowWatermarkMoved => (),
-            }
-        }
-        let mark = part.replica.high_watermark();
-        if part.replica.is_leader() {
-            let epoch = part.replica.assignment().leader_epoch;
-            around.checks.leader_mark((partition, epoch, me, life), mark, part.log.end());
-            if part.checked < mark {
-                around.marks.push((partition, epoch, mark));
-            }
-        }
-        if part.checked < mark {
-            around.checks.mark_moved(partition, me, &part.log, part.checked, mark);
-            part.checked = mark;
-        }
-    }
-
-    /// Carries out what was left while somebody else had the partition in hand, until nothing is.
+    /// Processes the output of the partition drivers, and what the coordinators do in turn, until none is left.
     pub fn settle(&mut self, around: &mut Around<'_>) {
         let tick = self.tick(around.now);
-        while !around.left.is_empty() || !around.ended.is_empty() {
-            for (partition, effect) in std::mem::take(&mut around.left) {
-                self.effects(partition, vec![effect], around);
+        let Some(run) = &mut self.run else { return };
+        loop {
+            while let Some(part) = run.parts.values_mut().find(|part| part.has_output) {
+                for proposal in part.process_output(around) {
+                    run.propose_isr(self.id, &proposal, around);
+                }
+            }
+            if around.ended.is_empty() {
+                return;
             }
             for (call, outcome) in std::mem::take(&mut around.ended) {
-                if let Some(run) = &mut self.run {
-                    groups::appended(run, call, outcome, tick, around);
-                    transactions::appended(run, call, outcome, tick, around);
-                }
+                groups::appended(run, call, outcome, tick, around);
+                transactions::appended(run, call, outcome, tick, around);
             }
         }
     }
@@ -415,23 +359,15 @@ impl Node {
         match reply {
             Reply::Registered(Ok(epoch)) if run.epoch.is_none() && call == run.register_call => {
                 run.epoch = Some(epoch);
+                run.contact_at = around.now;
                 self.noted_epoch = Some(epoch);
                 self.unclean = false;
                 self.follow(around);
             }
             Reply::IsrAnswered(Ok(answers)) => {
                 let Some(answer) = answers.into_iter().next() else { return };
-                let leader_epoch = run.proposals.get(&call).map(|(_, epoch, ..)| *epoch);
-                let answer = match answer.outcome {
-                    Ok(now) if Some(now.leader_epoch) == leader_epoch => {
-                        IsrAnswer::Accepted { isr: now.isr.into_iter().collect(), partition_epoch: now.partition_epoch }
-                    }
-                    Ok(_) => IsrAnswer::Superseded,
-                    Err(Refusal::Ineligible { .. } | Refusal::BadIsr { .. }) => IsrAnswer::Refused,
-                    Err(Refusal::FencedLeaderEpoch { .. } | Refusal::OldPartitionEpoch { .. }) => IsrAnswer::Superseded,
-                    Err(_) => IsrAnswer::Unanswered,
-                };
-                self.isr_answered(call, answer, around);
+                let Some(&(_, leader_epoch, ..)) = run.proposals.get(&call) else { return };
+                self.isr_answered(call, isr_answer_of(answer.outcome, leader_epoch), around);
             }
             _ => (),
         }
@@ -442,14 +378,14 @@ impl Node {
         let Some(run) = &mut self.run else { return };
         let Some((partition, leader_epoch, partition_epoch, _)) = run.proposals.remove(&call) else { return };
         let Some(part) = run.parts.get_mut(&partition) else { return };
-        let mut effects = Vec::new();
-        part.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer }, &mut effects);
-        self.effects(partition, effects, around);
+        part.driver().handle_isr_response(tick, leader_epoch, partition_epoch, answer);
     }
 
     /// Evidence that another node's process is dead.
     pub fn peer_gone(&mut self, peer: BrokerId, around: &mut Around<'_>) {
         let Some(run) = &mut self.run else { return };
+        run.exited_peers.insert(peer);
+        run.maintenance_at = around.now;
         run.quorum.peer_gone(peer);
         self.drain(around);
         let Some(run) = &mut self.run else { return };
@@ -473,14 +409,14 @@ impl Node {
         if !run.leads || run.in_flight.is_some() || run.queue.is_empty() {
             return;
         }
-        let (config, fixed) = (BrokerConfig::default(), Settings::new());
+        let (config, fixed) = (&*BROKER_CONFIG, Settings::new());
         let mut image = run.image.clone();
         let (mut entry, mut replies) = (BytesMut::new(), Vec::new());
         let batch = std::mem::take(&mut run.queue);
         for (command, asker) in &batch {
             let mut new_id = || Uuid::from_random(around.random.u128(..).to_be_bytes());
             let next_index = run.quorum.next_index();
-            let mut rules = Rules { config: &config, fixed: &fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
+            let mut rules = Rules { config, fixed: &fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
             let decision = controller::decide(&image, command, &mut rules);
             for record in &decision.records {
                 image.apply(record);
@@ -512,12 +448,14 @@ impl Node {
             around.died = true;
             return;
         }
+        if outputs.iter().any(|output| matches!(output, Output::Send { .. })) {
+            around.checks.speaks(self.id, run.quorum.status().term);
+        }
         let mut applied = false;
         for output in outputs {
             let Some(run) = &mut self.run else { return };
             match output {
                 Output::Send { to, message } => {
-                    around.checks.speaks(self.id, run.quorum.status().term);
                     around.sends.push((to.get(), Message::Raft(message.encode())));
                 }
                 Output::Restore { index, state } => {
@@ -595,8 +533,7 @@ impl Node {
                 continue;
             }
             if let Some(part) = run.parts.remove(&number) {
-                let coordinators = part.waiting.values().filter(|waiter| waiter.client == COORDINATOR);
-                around.ended.extend(coordinators.map(|waiter| (waiter.call, Outcome::LeaderChanged)));
+                part.close(around);
             }
             self.noted_marks.remove(&number);
             self.tails.remove(&number);
@@ -610,16 +547,10 @@ impl Node {
     /// Deletes records of a partition that this node leads, and what of its logs is not needed any more.
     pub fn trim(&mut self, partition: i32, to: Offset, around: &mut Around<'_>) {
         let Some(run) = &mut self.run else { return };
-        if let Some(part) = run.parts.get_mut(&partition).filter(|part| part.replica.is_leader() && to <= part.replica.high_watermark()) {
-            let to = if around.bug == Some(Bug::TooMuchDeleted) { part.log.end() } else { to };
-            part.log.advance_start(to);
-        }
-        for part in run.parts.values_mut() {
-            let due = part.log.housekeeping(WallMs(1), part.replica.high_watermark(), true).expect("the disk is well");
-            if let Some(removal) = due.removal {
-                removal.run().expect("files can be removed");
-            }
-        }
+        let Some(part) = run.parts.get_mut(&partition) else { return };
+        // Every node gets the request, and all but the leader reject it.
+        let _ = part.driver().delete_records(Some(to).filter(|_| around.bug != Some(Bug::TooMuchDeleted)));
+        run.parts.values_mut().for_each(SimPartition::delete_old_segments);
     }
 
     /// Opens replicas that this node holds, and tells those that are open what the controller says now.
@@ -630,39 +561,40 @@ impl Node {
         let Some(topic) = run.image.topic("t").cloned().filter(|_| mine) else { return };
         self.let_go(&topic, around);
         let Some(run) = &mut self.run else { return };
-        let active: BTreeMap<BrokerId, BrokerEpoch> =
-            run.image.brokers().filter(|broker| broker.is_active()).map(|broker| (broker.id, broker.epoch)).collect();
-        let mut stepped = Vec::new();
-        for (partition, number) in topic.partitions.iter().zip(0..).filter(|(partition, _)| partition.replicas.contains(&self.id)) {
+        let active = active_brokers(&run.image);
+        for (partition, index) in topic.partitions.iter().zip(0..).filter(|(partition, _)| partition.replicas.contains(&self.id)) {
             let assignment = assignment_of(partition, &active);
-            let mut effects = Vec::new();
-            match run.parts.get_mut(&number) {
-                Some(part) => part.step(tick, Event::Assigned(assignment), &mut effects),
-                None => {
-                    let mark = self.noted_marks.get(&number).copied().unwrap_or(Offset::ZERO);
-                    let opening = Opening { folder: &self.folder, index: number, topic: topic.id, shutdown: self.shutdown, mark };
-                    let mut part = Part::open(opening, self.id, tick, assignment, self.rules);
-                    part.replica.joins_early = around.bug == Some(Bug::EpochStartIgnored);
-                    run.parts.insert(number, part);
-                }
-            }
-            stepped.push((number, effects));
-        }
-        for (number, effects) in stepped {
-            self.effects(number, effects, around);
+            let part = run.parts.entry(index).or_insert_with(|| {
+                let params = OpenParams {
+                    node_dir: &self.folder,
+                    index,
+                    topic: topic.id,
+                    shutdown: self.shutdown,
+                    high_watermark: self.noted_marks.get(&index).copied().unwrap_or(Offset::ZERO),
+                    expires_tombstones: around.expires_tombstones,
+                    bug: around.bug,
+                };
+                SimPartition::open(params, self.id, tick, assignment.clone(), self.rules)
+            });
+            part.assign(tick, assignment, is_adding_replica(partition, self.id));
         }
     }
 }
 
-fn assignment_of(partition: &controller::Partition, active: &BTreeMap<BrokerId, BrokerEpoch>) -> Assignment {
-    Assignment {
-        leader: partition.leader,
-        leader_epoch: partition.leader_epoch,
-        partition_epoch: partition.partition_epoch,
-        isr: partition.isr.iter().copied().collect(),
-        replicas: partition.replicas.iter().copied().collect(),
-        removing: partition.removing.iter().copied().collect(),
-        eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect(),
+impl Run {
+    /// Sends an ISR proposal to the controller. If there is none, the proposal times out.
+    fn propose_isr(&mut self, me: BrokerId, proposal: &IsrProposal, around: &mut Around<'_>) {
+        let (call, partition) = (self.next_call, proposal.index.get());
+        self.next_call += 1;
+        self.proposals.insert(call, (partition, proposal.leader_epoch, proposal.partition_epoch, around.now + 250));
+        let part = &self.parts[&partition];
+        let mut removed = part.replica().assignment().isr.iter().filter(|id| !proposal.isr.contains_key(id));
+        let may_lag = part.replica().rules().lag_ms_max < around.now;
+        let removes_exited = !may_lag && removed.any(|id| self.exited_peers.contains(id));
+        around.checks.cover(Scenario::ExitedFollowerRemoved, removes_exited);
+        let (Some(epoch), Some(controller)) = (self.epoch, self.quorum.status().leader) else { return };
+        let command = Command::AlterPartitions { from: BrokerLife { broker: me, epoch }, changes: vec![proposal.to_change(&self.image)] };
+        around.sends.push((controller.get(), Message::Ask { call, command }));
     }
 }
 

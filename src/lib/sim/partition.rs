@@ -1,248 +1,436 @@
-//! One replica of one partition on one node: its log and its core, as `broker/partition.rs` puts them together.
+//! One simulated replica: the production [`Driver`], plus the request handling that the broker's connections and fetchers do around it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
 use super::bug::Bug;
-use crate::log::{Log, LogConfig, OpenAs, Shutdown, TxnProof, ValidBatch};
-use crate::replica::{Acks, Assignment, CopyAsk, Effect, Event, FollowerLog, LeaderSaid, LogMarks, Replica, ReplicaRules, Ticket, Todo};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
-use crate::wire::records::BatchMut;
+use super::groups::{COORDINATOR, GROUP_PARTITION};
+use super::node::{Around, Message};
+use super::report::{Invariant, Scenario};
+use crate::config::{Layers, Settings, TopicConfig};
+use crate::log::{CompactJob, Log, LogConfig, OpenAs, ReadError, ReadFrom, Shutdown, TxnProof, ValidBatch};
+use crate::partition::{
+    AppendParams, Copied, Copying, Driver, Heard, Isolation, IsrProposal, Look, Observer, PartitionReadError, ReadAsk, ReadGot, Reader,
+    StorageEvent, Written,
+};
+use crate::replica::{Acks, Assignment, CopyAsk, LogMarks, Outcome, Replica, ReplicaRules, Ticket};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 
-/// What a leader answers to a follower.
+/// The compacted partition that a producer writes keys and tombstones to.
+pub const KEYED_PARTITION: i32 = 4;
+/// The timestamp of all records, and the wall-clock time of everything but compaction.
+const WALL: WallMs = WallMs(1);
+/// `replica.fetch.wait.max.ms`.
+const FETCH_WAIT_MS: u64 = 80;
+const FETCH_TIMEOUT_MS: u64 = 300;
+const FETCH_BACKOFF_MS: u64 = 50;
+const PRODUCE_TIMEOUT_MS: u64 = 400;
+
+/// A follower's request.
+#[derive(Clone, Copy, Debug)]
+pub struct FetchRequest {
+    position: CopyAsk,
+    follower: BrokerId,
+    broker_epoch: BrokerEpoch,
+    log_start: Offset,
+    /// Requests the log start and end offsets instead of records.
+    is_list_offsets: bool,
+}
+
+/// The leader's response: an owned [`Heard`].
 #[derive(Clone, Debug)]
-pub enum Said {
-    Records { bytes: Bytes, high_watermark: Offset, start: Offset },
-    Diverging { epoch: Option<LeaderEpoch>, end: Offset, start: Offset },
-    OutOfRange,
-    Range { start: Offset, end: Offset },
-    NotNow,
+pub enum FetchResponse {
+    Records { batches: Bytes, high_watermark: Offset, log_start: Offset },
+    Other(Heard<'static>),
 }
 
-/// A follower's fetch.
+/// The sender of a batch, and how to append it.
 #[derive(Clone, Copy, Debug)]
-pub struct Fetch {
-    pub ask: CopyAsk,
-    pub by: BrokerId,
-    pub broker_epoch: BrokerEpoch,
-    pub start: Offset,
-    /// It asks for the bounds of the log alone.
-    pub range: bool,
-}
-
-/// A producer that waits: whom to answer, and where its records stand.
-#[derive(Clone, Copy, Debug)]
-pub struct Waiter {
+pub struct ProduceRequest {
     pub client: i32,
     pub call: u64,
-    pub first: Offset,
-    pub end: Offset,
+    pub params: AppendParams,
 }
 
-pub struct Part {
-    pub log: Log,
-    pub replica: Replica,
-    /// Below this the checkers have read.
-    pub checked: Offset,
-    pub waiting: BTreeMap<Ticket, Waiter>,
-    next_ticket: u64,
-    /// When a fetch was sent that was not answered yet, and when the next one may be.
-    pub asked_at: Option<u64>,
-    pub ask_from: u64,
-    /// Producers whose batches came from clients while this node has led ([`Bug::DedupeNotRebuilt`]).
-    met: std::collections::BTreeSet<i64>,
+/// Collects the driver's output for [`SimPartition::process_output`].
+#[derive(Default)]
+pub struct Output {
+    wakes_followers: bool,
+    has_truncated: bool,
+    completed: Vec<(Ticket, Outcome)>,
+    proposals: Vec<IsrProposal>,
 }
 
-/// Where a replica's log lies, and what is known of it.
-pub struct Opening<'a> {
-    pub folder: &'a Path,
+impl Observer for Output {
+    // Simulated consumers poll, and simulated followers have no fetch sessions.
+    fn wake_consumers(&mut self) {}
+    fn mark_changed_for_followers(&mut self) {}
+
+    fn wake_followers(&mut self) {
+        self.wakes_followers = true;
+    }
+
+    fn complete(&mut self, ticket: Ticket, outcome: Outcome) {
+        self.completed.push((ticket, outcome));
+    }
+
+    fn propose_isr(&mut self, proposal: IsrProposal) {
+        self.proposals.push(proposal);
+    }
+
+    fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
+        assert!(matches!(event, StorageEvent::Truncated { .. }), "{tp}: {event:?} without an injected storage fault");
+        self.has_truncated = true;
+    }
+}
+
+/// Where a replica's log is, and what its node has checkpointed.
+pub struct OpenParams<'a> {
+    pub node_dir: &'a Path,
     pub index: i32,
     pub topic: TopicId,
     pub shutdown: Shutdown,
-    pub mark: Offset,
+    pub high_watermark: Offset,
+    pub expires_tombstones: bool,
+    pub bug: Option<Bug>,
 }
 
-pub fn log_config() -> Arc<LogConfig> {
-    use crate::config::{Layers, Settings, TopicConfig};
-    let none = Settings::new();
-    let mut topic = TopicConfig::read(&Layers { fixed: &none, node: &none, cluster: &none }, &none);
-    topic.segment_bytes = 1 << 13;
-    Arc::new(LogConfig { topic, producer_expiry_ms: 86_400_000 })
+/// One replica on one simulated node.
+pub struct SimPartition {
+    me: BrokerId,
+    index: i32,
+    driver: Driver<Output>,
+    /// The driver was called since the last [`SimPartition::process_output`].
+    pub has_output: bool,
+    /// The checkers have read the log up to this offset.
+    checked: Offset,
+    is_isolated: bool,
+    /// Appends whose responses wait for the coalesced write.
+    coalesced: Vec<(ProduceRequest, Written)>,
+    /// Appends whose responses wait for replication.
+    replicating: BTreeMap<Ticket, (ProduceRequest, Written)>,
+    last_ticket: u64,
+    /// Follower fetches that wait for records, with their deadlines.
+    delayed_fetches: Vec<(FetchRequest, u64)>,
+    /// When this follower sends its next fetch: after a response, a backoff or a timeout.
+    fetch_at: u64,
+    /// Planned but not yet run, so that appends and truncations can come in between.
+    compaction: Option<CompactJob>,
+    /// For [`Bug::DedupeNotRebuilt`]: the producers that have written here, by leader epoch.
+    seen_producers: BTreeSet<(LeaderEpoch, i64)>,
 }
 
-impl Part {
-    pub fn open(opening: Opening<'_>, me: BrokerId, now: Tick, assignment: Assignment, rules: ReplicaRules) -> Part {
-        let Opening { folder, index, topic, shutdown, mark } = opening;
-        let tp = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(index).expect("positive") };
-        let opened = OpenAs::after(shutdown);
-        let log = Log::open(folder.join(tp.to_string()), tp, topic, log_config(), opened, WallMs(1)).expect("opens");
-        let marks = LogMarks { start: log.start(), high_watermark: mark.min(log.end()), end: log.end() };
-        let replica = Replica::new(me, now, assignment, rules, marks);
-        Part {
-            log,
-            replica,
+impl SimPartition {
+    pub fn open(params: OpenParams<'_>, me: BrokerId, tick: Tick, assignment: Assignment, rules: ReplicaRules) -> SimPartition {
+        let OpenParams { node_dir, index, topic, shutdown, high_watermark, expires_tombstones, bug } = params;
+        let (tp, config) = (super::transactions::partition(index), log_config(index, expires_tombstones));
+        let open_as = OpenAs { is_replicated: true, ..OpenAs::after(shutdown) };
+        let log = Log::open(node_dir.join(folder_of(index)), tp, topic, config, open_as, WALL).expect("recovery succeeds");
+        let mut replica = Replica::new(me, tick, assignment, rules, LogMarks { start: log.start(), high_watermark, end: log.end() });
+        replica.joins_early = bug == Some(Bug::EpochStartIgnored);
+        SimPartition {
+            me,
+            index,
+            driver: Driver::new(log, replica, Output::default()),
+            has_output: true,
             checked: Offset::ZERO,
-            waiting: BTreeMap::new(),
-            next_ticket: 0,
-            asked_at: None,
-            ask_from: 0,
-            met: Default::default(),
+            is_isolated: false,
+            coalesced: Vec::new(),
+            replicating: BTreeMap::new(),
+            last_ticket: 0,
+            delayed_fetches: Vec::new(),
+            fetch_at: 0,
+            compaction: None,
+            seen_producers: BTreeSet::new(),
         }
     }
 
-    pub fn step(&mut self, now: Tick, event: Event, out: &mut Vec<Effect>) {
-        let led = self.replica.is_leader();
-        self.replica.step(now, event, out);
-        if led != self.replica.is_leader() {
-            self.met.clear();
-            self.asked_at = None;
+    pub fn log(&self) -> &Log {
+        self.driver.log().expect("simulated partitions stay online")
+    }
+
+    pub fn replica(&self) -> &Replica {
+        self.driver.replica()
+    }
+
+    /// Returns the driver with its buffered appends written, as the broker's partition lock does.
+    pub fn driver(&mut self) -> &mut Driver<Output> {
+        self.has_output = true;
+        self.driver.write_buffered().expect("no storage fault is injected");
+        &mut self.driver
+    }
+
+    pub fn assign(&mut self, tick: Tick, assignment: Assignment, is_adding: bool) {
+        if assignment.leader_epoch != self.replica().assignment().leader_epoch {
+            self.fetch_at = 0;
+        }
+        if is_adding {
+            self.driver().assign_as_adding_replica(tick, WALL, assignment);
+        } else {
+            self.driver().assign(tick, assignment);
         }
     }
 
-    /// A producer's batch: where it stands, or nothing where it is refused. With acks=all the answer may have to wait.
-    pub fn produce(
-        &mut self,
-        now: Tick,
-        bytes: &Bytes,
-        acks: Acks,
-        bug: Option<Bug>,
-        who: (i32, u64),
-        out: &mut Vec<Effect>,
-    ) -> Option<(Offset, Option<Ticket>)> {
-        let epoch = self.replica.admit(acks).ok()?;
-        let mut batch = ValidBatch::trusted(bytes.clone()).expect("clients send sound batches");
+    pub fn set_isolated(&mut self, tick: Tick, is_isolated: bool) {
+        if std::mem::replace(&mut self.is_isolated, is_isolated) != is_isolated {
+            self.driver().set_isolated(tick, is_isolated);
+        }
+    }
+
+    /// Sends the next fetch on a follower. On a leader, ends write coalescing and fires the timers that are due.
+    pub fn poll(&mut self, tick: Tick, broker_epoch: BrokerEpoch, around: &mut Around<'_>) {
+        if self.fetch_at <= around.now {
+            self.send_fetch(broker_epoch, false, around);
+        }
+        if !self.coalesced.is_empty() {
+            self.end_coalescing(tick, around);
+        }
+        while self.delayed_fetches.first().is_some_and(|(_, deadline)| *deadline <= around.now) {
+            let (request, _) = self.delayed_fetches.remove(0);
+            self.serve_follower(request, Look::Again, around);
+        }
+        if self.replica().next_deadline().is_some_and(|at| at <= tick) {
+            self.driver().handle_timeout(tick);
+        }
+    }
+
+    /// Appends a batch and returns whether it was accepted. If so, the response follows when its acks are satisfied.
+    pub fn produce(&mut self, tick: Tick, bytes: Bytes, request: ProduceRequest, around: &mut Around<'_>) -> bool {
+        let mut batch = ValidBatch::trusted(bytes).expect("clients send valid batches");
         if batch.header.attributes.is_control() {
-            // Each transaction has an epoch of its own: a marker that comes once more, and late, must not end the next one.
+            // Each transaction has its own epoch, so a late duplicate of a marker cannot end the next transaction.
             batch.proof = TxnProof::RaisedEpoch;
         }
-        let producer = batch.header.producer_id;
-        let unmet = bug == Some(Bug::DedupeNotRebuilt) && !self.met.contains(&producer);
-        self.met.insert(producer);
-        let (first, end) = if unmet {
-            let mut bytes = batch.bytes.to_vec();
-            let mut stored = BatchMut::new(&mut bytes).expect("sound");
-            stored.set_base_offset(self.log.end().get());
-            stored.set_leader_epoch(epoch.get());
-            let first = self.log.end();
-            self.log.append_as_follower(&bytes, epoch, WallMs(1)).ok()?;
-            (first, self.log.end())
+        let may_be_replaced = self.is_isolated && self.replica().is_leader() && self.replica().assignment().isr.len() != 1;
+        around.checks.cover(Scenario::ProduceToIsolatedLeader, may_be_replaced);
+        around.checks.cover(Scenario::CoalescedAppend, self.log().has_gathered());
+        self.has_output = true;
+        let Ok((written, _jobs)) = self.driver.append(&batch, request.params, tick, WALL) else { return false };
+        if around.bug == Some(Bug::DedupeNotRebuilt)
+            && self.seen_producers.insert((written.epoch, batch.header.producer_id))
+            && written.appended.duplicate
+        {
+            batch.header.producer_id = -1;
+            let _ = self.driver.append(&batch, request.params, tick, WALL);
+        }
+        if may_be_replaced {
+            around.checks.fail(Invariant::SingleLeader, || format!("isolated node {} wrote to partition {}", self.me, self.index));
+        }
+        around.checks.wrote(self.index, written.epoch, self.me);
+        self.coalesced.push((request, written));
+        if !request.params.may_buffer {
+            self.end_coalescing(tick, around);
+        }
+        true
+    }
+
+    /// Appends a coordinator's batch with acks=all, unless the coordinator's leader epoch has ended.
+    pub fn produce_as_coordinator(&mut self, tick: Tick, bytes: Bytes, epoch: LeaderEpoch, call: u64, around: &mut Around<'_>) -> bool {
+        let params = AppendParams { epoch: Some(epoch), acks: Acks::All, may_buffer: false };
+        self.produce(tick, bytes, ProduceRequest { client: COORDINATOR, call, params }, around)
+    }
+
+    /// Writes the buffered appends, then responds to each or starts its wait for replication.
+    fn end_coalescing(&mut self, tick: Tick, around: &mut Around<'_>) {
+        self.driver();
+        for (request, written) in std::mem::take(&mut self.coalesced) {
+            if written.must_wait(request.params.acks) {
+                self.last_ticket += 1;
+                let ticket = Ticket(self.last_ticket);
+                self.driver.await_commit(tick, ticket, written.end(), written.epoch, tick.plus_ms(PRODUCE_TIMEOUT_MS));
+                self.replicating.insert(ticket, (request, written));
+            } else {
+                self.respond(request, &written, Outcome::Committed, around);
+            }
+        }
+    }
+
+    fn respond(&self, request: ProduceRequest, written: &Written, outcome: Outcome, around: &mut Around<'_>) {
+        let ProduceRequest { client, call, params } = request;
+        let succeeded = outcome == Outcome::Committed;
+        if succeeded && params.acks == Acks::All {
+            around.committed.push((self.index, written.end()));
+        }
+        if client == COORDINATOR {
+            around.ended.push((call, outcome));
+        } else if params.acks != Acks::None {
+            around.sends.push((client, Message::Produced { call, first: succeeded.then_some(written.appended.first) }));
+        }
+    }
+
+    /// Fails the appends that wait for replication, because the replica is being deleted.
+    pub fn close(self, around: &mut Around<'_>) {
+        for (request, written) in self.replicating.values() {
+            self.respond(*request, written, Outcome::LeaderChanged, around);
+        }
+    }
+
+    /// Serves a consumer's fetch. A consumer below the log start offset resets to it.
+    pub fn serve_consumer(&mut self, from: Offset) -> Option<Bytes> {
+        let params = fetch_params(from.max(self.log().start()), Reader::Consumer);
+        self.driver().fetch(&params).ok().as_ref().map(batches_of)
+    }
+
+    /// Responds to a follower, or delays a new fetch that finds no records.
+    pub fn serve_follower(&mut self, request: FetchRequest, attempt: Look, around: &mut Around<'_>) {
+        let FetchRequest { position, follower: id, broker_epoch, log_start, is_list_offsets } = request;
+        let epoch = Some(position.leader_epoch);
+        let response = if is_list_offsets {
+            let offsets = self.driver().leader_offsets(epoch);
+            FetchResponse::Other(offsets.map_or(Heard::NotNow, |offsets| Heard::Range { start: offsets.log_start, end: offsets.log_end }))
         } else {
-            let appended = self.log.append_as_leader(&batch, epoch, WallMs(1)).ok()?;
-            (appended.first, appended.last.next())
+            let by = Reader::Replica(Copying { id, broker_epoch: Some(broker_epoch), log_start: Some(log_start), look: attempt });
+            response_of(self.driver().fetch(&ReadAsk { epoch, last_epoch: position.last_epoch, ..fetch_params(position.from, by) }))
         };
-        self.step(now, Event::Appended { end: self.log.end() }, out);
-        if acks != Acks::All {
-            return Some((first, None));
-        }
-        let ticket = Ticket(self.next_ticket);
-        self.next_ticket += 1;
-        self.waiting.insert(ticket, Waiter { client: who.0, call: who.1, first, end });
-        self.step(now, Event::Await { ticket, upto: end, epoch, deadline: now.plus_ms(400) }, out);
-        Some((first, Some(ticket)))
-    }
-
-    /// Answers a follower.
-    pub fn fetch(&mut self, now: Tick, fetch: &Fetch, bug: Option<Bug>, out: &mut Vec<Effect>) -> Said {
-        let ask = fetch.ask;
-        if self.replica.follower(fetch.by, Some(fetch.broker_epoch)).is_err() {
-            return Said::NotNow;
-        }
-        if bug == Some(Bug::StaleEpochAccepted) {
-            let end = ask.from.min(self.log.end());
-            self.step(now, Event::Fetched { by: fetch.by, broker_epoch: Some(fetch.broker_epoch), start: Some(fetch.start), end }, out);
-        } else if self.replica.lead(Some(ask.leader_epoch)).is_err() {
-            return Said::NotNow;
-        }
-        if !self.replica.is_leader() {
-            return Said::NotNow;
-        }
-        if fetch.range {
-            return Said::Range { start: self.log.start(), end: self.log.end() };
-        }
-        if let Some(asked) = ask.last_epoch.filter(|_| bug != Some(Bug::NothingCut)) {
-            let Some(known) = self.replica.end_of_epoch(asked, self.log.latest_epoch(), self.log.end_of_epoch(asked)) else {
-                return Said::NotNow;
-            };
-            if known.0 < asked || known.1 < ask.from {
-                return Said::Diverging { epoch: Some(known.0), end: known.1, start: self.log.start() };
-            }
-        }
-        if ask.from < self.log.start() || self.log.end() < ask.from {
-            return Said::OutOfRange;
-        }
-        let end = match bug {
-            Some(Bug::MarkOffByOne) if ask.from < self.log.end() => ask.from.next(),
-            Some(Bug::IsrTooEarly) => ask.from.max(self.replica.high_watermark()),
-            _ => ask.from,
-        };
-        self.step(now, Event::Fetched { by: fetch.by, broker_epoch: Some(fetch.broker_epoch), start: Some(fetch.start), end }, out);
-        let slice = self.log.read(ask.from, 4096, self.log.end(), true).expect("inside of the log");
-        let bytes = slice.map_or(Bytes::new(), |slice| slice.to_vec().expect("reads").into());
-        Said::Records { bytes, high_watermark: self.replica.high_watermark(), start: self.log.start() }
-    }
-
-    /// Takes a leader's answer.
-    pub fn copied(&mut self, now: Tick, asked: &CopyAsk, said: &Said, out: &mut Vec<Effect>) -> Next {
-        let heard = match said {
-            Said::Records { start, .. } => LeaderSaid::Records { start: *start },
-            Said::Diverging { epoch, end, start } => {
-                LeaderSaid::Diverging { epoch: *epoch, end: *end, own: epoch.and_then(|epoch| self.log.end_of_epoch(epoch)), start: *start }
-            }
-            Said::OutOfRange => LeaderSaid::OutOfRange,
-            Said::Range { start, end } => LeaderSaid::Range { start: *start, end: *end },
-            Said::NotNow => LeaderSaid::NotNow,
-        };
-        let own = FollowerLog {
-            start: self.log.start(),
-            last_epoch: self.log.latest_epoch(),
-            has_open: self.log.first_unstable(self.log.end()).is_some(),
-            compaction_reach: self.log.compaction_reach(self.replica.high_watermark()),
-        };
-        match self.replica.copied(asked, own, heard) {
-            Todo::Nothing => Next::AskOn,
-            Todo::Append => {
-                let Said::Records { bytes, high_watermark, start } = said else { return Next::AskOn };
-                let appended = self.log.append_as_follower(bytes, asked.leader_epoch, WallMs(1));
-                self.step(now, Event::Appended { end: self.log.end() }, out);
-                if appended.is_err() {
-                    return Next::Rest;
-                }
-                self.step(now, Event::Learned { high_watermark: *high_watermark, start: *start }, out);
-                Next::AskOn
-            }
-            Todo::CutTo(to) => {
-                self.log.truncate_to(to, WallMs(1)).expect("the disk is well");
-                self.checked = self.checked.min(self.log.end());
-                self.step(now, Event::Cut { start: self.log.start(), end: self.log.end() }, out);
-                Next::AskOn
-            }
-            Todo::StartAt(at) => self.start_at(now, at, out),
-            Todo::CopyAnew(_) => self.start_at(now, own.start, out),
-            Todo::AskRange => Next::AskRange,
-            Todo::Rest => Next::Rest,
+        if attempt != Look::Again && matches!(&response, FetchResponse::Records { batches, .. } if batches.is_empty()) {
+            self.delayed_fetches.push((request, around.now + FETCH_WAIT_MS));
+        } else {
+            around.sends.push((id.get(), Message::FetchResponse { partition: self.index, request, response }));
         }
     }
 
-    fn start_at(&mut self, now: Tick, at: Offset, out: &mut Vec<Effect>) -> Next {
-        self.log.truncate_fully_and_start_at(at, WallMs(1)).expect("the disk is well");
-        self.checked = at;
-        self.step(now, Event::Cut { start: at, end: at }, out);
-        Next::AskOn
+    fn send_fetch(&mut self, broker_epoch: BrokerEpoch, is_list_offsets: bool, around: &mut Around<'_>) {
+        self.fetch_at = around.now + FETCH_TIMEOUT_MS;
+        let Some((position, log_start)) = self.driver.next_fetch() else { return };
+        let request = FetchRequest { position, follower: self.me, broker_epoch, log_start, is_list_offsets };
+        around.sends.push((position.leader.get(), Message::Fetch { partition: self.index, request }));
+    }
+
+    pub fn handle_fetch_response(&mut self, tick: Tick, request: &FetchRequest, response: &FetchResponse, around: &mut Around<'_>) {
+        let response = match *response {
+            FetchResponse::Records { ref batches, high_watermark, log_start } => Heard::Records { batches, high_watermark, log_start },
+            FetchResponse::Other(other) => other,
+        };
+        let (next, _jobs) =
+            self.driver().handle_fetch_response(&request.position, response, tick, WALL).expect("no storage fault is injected");
+        match next {
+            // A newer fetch is in flight or scheduled.
+            Copied::Ignored => (),
+            Copied::AskOn | Copied::NoteRecoveryPoint | Copied::NoteStart => self.fetch_at = around.now,
+            Copied::Rest => self.fetch_at = around.now + FETCH_BACKOFF_MS,
+            Copied::AskRange => self.send_fetch(request.broker_epoch, true, around),
+        }
+    }
+
+    /// Runs the compaction job that the previous call planned, then flushes closed segments and plans the next job.
+    pub fn compact(&mut self, around: &Around<'_>) {
+        if let Some(job) = self.compaction.take() {
+            let is_intact = job.end() <= self.log().active_base();
+            let result = job.run(|segment| self.driver().apply_compaction(segment));
+            assert!(result.is_ok() || !is_intact, "compaction failed: {result:?}");
+        }
+        if !is_compacted(self.index) || self.log().active_base() <= self.log().cleaned_to() {
+            return;
+        }
+        let now = WallMs(around.now.cast_signed());
+        let driver = self.driver();
+        while let Some(job) = driver.log().and_then(|log| log.closed_flush_job().expect("no storage fault is injected")) {
+            driver.apply_flush(job.run(), now).expect("no storage fault is injected");
+        }
+        self.compaction = driver.plan_compaction(now).expect("no storage fault is injected");
+    }
+
+    /// Deletes the segments below the log start offset.
+    pub fn delete_old_segments(&mut self) {
+        if let Some(removal) = self.driver().housekeeping(WALL, true).expect("no storage fault is injected").removal {
+            removal.run().expect("no storage fault is injected");
+        }
+    }
+
+    /// Sends the responses that the driver has released, shows its high watermark to the checkers, and returns its ISR proposals.
+    pub fn process_output(&mut self, around: &mut Around<'_>) -> Vec<IsrProposal> {
+        self.has_output = false;
+        let output = std::mem::take(&mut self.driver.observer);
+        for (ticket, outcome) in output.completed {
+            let (request, written) = self.replicating.remove(&ticket).expect("each wait completes once");
+            self.respond(request, &written, outcome, around);
+        }
+        if output.wakes_followers {
+            for (request, _) in std::mem::take(&mut self.delayed_fetches) {
+                self.serve_follower(request, Look::Again, around);
+            }
+        } else if self.coalesced.is_empty() && self.delayed_fetches.iter().any(|(request, _)| request.position.from < self.log().end()) {
+            around.checks.fail(Invariant::Liveness, || format!("an append to partition {} did not wake a delayed fetch", self.index));
+        }
+        around.truncated |= output.has_truncated;
+        // Buffered records are not visible yet, and a crash may still lose them.
+        if !self.log().has_gathered() {
+            self.check_high_watermark(around);
+        }
+        output.proposals
+    }
+
+    fn check_high_watermark(&mut self, around: &mut Around<'_>) {
+        let high_watermark = self.replica().high_watermark();
+        let checked = std::mem::replace(&mut self.checked, high_watermark);
+        if checked == high_watermark {
+            return;
+        }
+        if self.replica().is_leader() {
+            let epoch = self.replica().assignment().leader_epoch;
+            around.checks.leader_mark((self.index, epoch, self.me), checked..high_watermark, self.log().end());
+            around.marks.push((self.index, epoch, high_watermark));
+        }
+        around.checks.mark_moved(self.index, self.me, self.log(), checked, high_watermark);
     }
 }
 
-/// The folder of a partition's replica, below its node's.
+/// Returns the name of a partition's directory.
 pub fn folder_of(index: i32) -> String {
     format!("t-{index}")
 }
 
-/// When a follower asks again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
-    AskOn,
-    AskRange,
-    Rest,
+/// The coordinators' partitions are compacted, as in production, and so is [`KEYED_PARTITION`].
+pub fn is_compacted(index: i32) -> bool {
+    GROUP_PARTITION <= index
+}
+
+/// Segments are tiny, so that they roll and are compacted within a few seconds.
+fn log_config(index: i32, expires_tombstones: bool) -> Arc<LogConfig> {
+    static DEFAULTS: LazyLock<TopicConfig> = LazyLock::new(|| {
+        let none = Settings::new();
+        TopicConfig::read(&Layers { fixed: &none, node: &none, cluster: &none }, &none)
+    });
+    let compact = is_compacted(index);
+    let mut topic = TopicConfig { compact, delete: !compact, segment_bytes: 8 << 10, min_cleanable_dirty_ratio: 0.25, ..DEFAULTS.clone() };
+    if index == KEYED_PARTITION && expires_tombstones {
+        (topic.segment_bytes, topic.delete_retention_ms) = (512, 50);
+    } else if compact {
+        topic.segment_bytes = 3 << 10;
+    }
+    Arc::new(LogConfig { topic, producer_expiry_ms: 86_400_000 })
+}
+
+fn fetch_params(from: Offset, by: Reader) -> ReadAsk {
+    ReadAsk {
+        from: from.get(),
+        bytes_max: 4096,
+        first_batch_always: true,
+        isolation: Isolation::Uncommitted,
+        by,
+        epoch: None,
+        last_epoch: None,
+        any_replica: false,
+        source: ReadFrom::Disk,
+    }
+}
+
+/// Stands for encoding a Fetch response on the leader and decoding it on the follower.
+fn response_of(result: Result<ReadGot, PartitionReadError>) -> FetchResponse {
+    FetchResponse::Other(match result {
+        Ok(ReadGot { diverging: Some((epoch, end)), log_start, .. }) => Heard::Diverging { epoch: Some(epoch), end, log_start },
+        Ok(read) => {
+            return FetchResponse::Records { batches: batches_of(&read), high_watermark: read.high_watermark, log_start: read.log_start };
+        }
+        Err(PartitionReadError::Read(ReadError::OutOfRange { .. }) | PartitionReadError::EpochUnknown { .. }) => Heard::OutOfRange,
+        Err(PartitionReadError::Refused(_) | PartitionReadError::Gone) => Heard::NotNow,
+        Err(PartitionReadError::Read(error)) => unreachable!("a read failed without an injected storage fault: {error}"),
+    })
+}
+
+fn batches_of(read: &ReadGot) -> Bytes {
+    read.slice.as_ref().map_or_else(Bytes::new, |slice| slice.to_vec().expect("no storage fault is injected").into())
 }

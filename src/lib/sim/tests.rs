@@ -1,83 +1,107 @@
-//! Seeds that are run with every `cargo test`, and the proof that the checkers see what they are for.
+//! The seeds that every `cargo test` runs, the replay test, and the proof that the checkers detect planted bugs.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 
-use super::bug::Bug;
-use super::world::{Summary, World};
+use super::bug::{Bug, PLANTED};
+use super::report::{Invariant, Scenario, Summary};
+use super::world::World;
 
-/// How many seeds each `cargo test` runs.
-const SMOKE: Range<u64> = 0..200;
-/// Within how many seeds a planted bug must be found.
-const FOUND_WITHIN: u64 = 300;
-/// The seed that has shown the rarest of them. It is tried first, which saves time for as long as it does.
-const RARE_SEED: u64 = 139;
+/// The seeds to run unless `KLOG_SIM_SEEDS` is set.
+const DEFAULT_SEEDS: Range<u64> = 0..200;
 
-fn run(seed: u64, bug: Option<Bug>) -> Result<Summary, String> {
-    catch_unwind(AssertUnwindSafe(|| World::new(seed, bug).run())).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        Err(format!("an assertion failed: {}", text.unwrap_or_default()))
-    })
+/// A failed run. `invariant` is `None` for a panic.
+struct Failure {
+    invariant: Option<Invariant>,
+    message: String,
+}
+
+fn run(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure> {
+    match catch_unwind(|| World::new(seed, bug).run()) {
+        Ok(result) => result.map_err(|violation| Failure { invariant: Some(violation.invariant), message: violation.to_string() }),
+        Err(panic) => {
+            let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+            Err(Failure { invariant: None, message: format!("panic: {}", text.unwrap_or_default()) })
+        }
+    }
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("KLOG_SIM_SEEDS") else { return SMOKE };
-    let (from, to) = text.split_once("..").expect("KLOG_SIM_SEEDS is a range such as 5..900");
-    from.parse().expect("a number")..to.parse().expect("a number")
+    let Ok(text) = std::env::var("KLOG_SIM_SEEDS") else { return DEFAULT_SEEDS };
+    let number = |text: &str| text.parse::<u64>().expect("KLOG_SIM_SEEDS is a seed such as 7 or a range such as 5..900");
+    text.split_once("..").map_or_else(|| number(&text)..number(&text) + 1, |(from, to)| number(from)..number(to))
 }
 
 #[test]
-fn storms_break_no_promise_1_of_4() {
-    check_storms(0);
+fn invariants_hold_1_of_4() {
+    check_seeds(0);
 }
 
 #[test]
-fn storms_break_no_promise_2_of_4() {
-    check_storms(1);
+fn invariants_hold_2_of_4() {
+    check_seeds(1);
 }
 
 #[test]
-fn storms_break_no_promise_3_of_4() {
-    check_storms(2);
+fn invariants_hold_3_of_4() {
+    check_seeds(2);
 }
 
 #[test]
-fn storms_break_no_promise_4_of_4() {
-    check_storms(3);
+fn invariants_hold_4_of_4() {
+    check_seeds(3);
 }
 
-/// Runs every fourth seed: all of them take more than a minute on a slow core.
-fn check_storms(first: usize) {
-    let (mut broken, mut acked, mut count) = (Vec::new(), 0, 0u32);
+/// Runs every fourth seed, so that four threads can share the range.
+fn check_seeds(first: usize) {
+    let (mut failures, mut acked, mut count, mut reached) = (Vec::new(), 0, 0, BTreeMap::<Scenario, u32>::new());
     for seed in seeds().skip(first).step_by(4) {
         count += 1;
         match run(seed, None) {
-            Ok(summary) => acked += summary.acked_count,
-            Err(what) => broken.push(format!("KLOG_SIM_SEEDS={seed}..{} cargo test --lib sim::tests::storms  # {what}", seed + 1)),
+            Ok(summary) => {
+                acked += summary.acked_count;
+                summary.scenarios.into_iter().for_each(|scenario| *reached.entry(scenario).or_default() += 1);
+            }
+            Err(Failure { message, .. }) => {
+                failures.push(format!("KLOG_SIM_SEEDS={seed} cargo test --lib sim::tests::invariants  # {message}"))
+            }
         }
     }
-    assert!(broken.is_empty(), "{} of {count} seeds:\n{}", broken.len(), broken.join("\n"));
-    assert!(count == 0 || 20 < acked / usize::try_from(count).expect("few"), "{acked} records in {count} runs: nothing was tried");
+    eprintln!("{count} seeds, {acked} records acknowledged, seeds per scenario: {reached:?}");
+    assert!(failures.is_empty(), "{} of {count} seeds failed:\n{}", failures.len(), failures.join("\n"));
+    if seeds() == DEFAULT_SEEDS {
+        assert!(acked > 20 * count, "the producers made too little progress");
+        assert_eq!(Vec::from_iter(reached.into_keys()), Scenario::ALL, "a scenario was never reached");
+    }
 }
 
 #[test]
-fn a_seed_repeats() {
-    let twice = [run(7, None), run(7, None)];
-    let [first, second] = twice.map(|run| run.map(|summary| (summary.acked_count, summary.committed_count, summary.simulated_ms)));
-    assert_eq!(first, second);
+fn a_seed_replays_the_same_trace() {
+    let hash = |seed| World::new(seed, None).traced().run().expect("no violation").trace_hash;
+    let first = hash(7);
+    assert_ne!(hash(8), first);
+    assert_eq!(hash(7), first);
 }
 
+/// A panic or a violation of another invariant does not count. The tests above show that the same seeds pass without the bug.
 #[test]
-fn every_planted_bug_is_found() {
+fn every_planted_bug_violates_its_invariant() {
     let mut missed = Vec::new();
-    for bug in Bug::ALL {
-        let seeds = if std::env::var("KLOG_SIM_SEEDS").is_ok() { seeds() } else { 0..FOUND_WITHIN };
-        let likely = (matches!(bug, Bug::CleanClaimed) && seeds.contains(&RARE_SEED)).then_some(RARE_SEED);
-        let found = likely.into_iter().chain(seeds).find_map(|seed| run(seed, Some(bug)).err().map(|what| (seed, what)));
+    for &(bug, expected, known_seed) in PLANTED {
+        let mut others = Vec::new();
+        let found = std::iter::once(known_seed).chain(seeds()).find_map(|seed| {
+            let failure = run(seed, Some(bug)).err()?;
+            if failure.invariant != Some(expected) {
+                others.push((seed, failure.invariant));
+                return None;
+            }
+            Some((seed, failure.message))
+        });
         match found {
-            Some((seed, what)) => eprintln!("{bug:?}: seed {seed} {}", what.lines().next().unwrap_or_default()),
-            None => missed.push(bug),
+            Some((seed, message)) => eprintln!("{bug:?}: seed {seed}: {}", message.lines().next().unwrap_or_default()),
+            None => missed.push(format!("{bug:?} never violated {expected:?}; other failures by seed: {others:?}")),
         }
     }
-    assert_eq!(missed, []);
+    assert!(missed.is_empty(), "{}", missed.join("\n"));
 }

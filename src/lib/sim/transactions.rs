@@ -7,7 +7,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::bug::Bug;
-use super::groups::COORDINATOR;
 use super::node::{Around, Message, Run};
 use crate::log::Log;
 use crate::replica::{Acks, Outcome};
@@ -53,16 +52,16 @@ pub fn partition(index: i32) -> TopicPartition {
 
 /// Has the node coordinate transactions where, and only where, it leads the partition, and once it knows that what it reads is committed.
 fn keep(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
-    let Some(part) = run.parts.get(&TXN_PARTITION).filter(|part| part.replica.is_leader()) else {
+    let Some(part) = run.parts.get(&TXN_PARTITION).filter(|part| part.replica().is_leader()) else {
         run.transactions = None;
         return;
     };
-    let epoch = part.replica.assignment().leader_epoch;
+    let epoch = part.replica().assignment().leader_epoch;
     let coordinator = match run.transactions.take().filter(|coordinator| coordinator.epoch == epoch) {
         Some(coordinator) => coordinator,
         None => Coordinator {
             epoch,
-            settled_at: part.log.end(),
+            settled_at: part.log().end(),
             transactions: None,
             waiting: BTreeMap::new(),
             last_ticket: 0,
@@ -73,9 +72,9 @@ fn keep(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
         },
     };
     let coordinator = run.transactions.insert(coordinator);
-    if coordinator.transactions.is_none() && coordinator.settled_at <= part.replica.high_watermark() {
+    if coordinator.transactions.is_none() && coordinator.settled_at <= part.replica().high_watermark() {
         let mut transactions = Transactions::new(Arc::new(TxnRules::default()));
-        replay(&part.log, &mut transactions);
+        replay(part.log(), &mut transactions);
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
         coordinator.transactions = Some(transactions);
@@ -126,7 +125,7 @@ pub fn ask(run: &mut Run, (client, call): (i32, u64), id: TransactionalId, ask: 
 pub fn poll(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
     keep(run, tick, around);
     if let Some((coordinator, part)) = run.transactions.as_mut().zip(run.parts.get(&TXN_PARTITION))
-        && let Some((id, _)) = coordinator.late.extract_if(.., |_, end| *end <= part.replica.high_watermark()).last()
+        && let Some((id, _)) = coordinator.late.extract_if(.., |_, end| *end <= part.replica().high_watermark()).last()
     {
         step(run, Event::Committed(id), tick, around);
     }
@@ -192,7 +191,7 @@ pub fn appended(run: &mut Run, call: u64, outcome: Outcome, tick: Tick, around: 
     if let Some((coordinator, part)) = run.transactions.as_mut().zip(run.parts.get(&TXN_PARTITION))
         && outcome != Outcome::Committed
     {
-        coordinator.late.insert(id, part.log.end());
+        coordinator.late.insert(id, part.log().end());
     }
     step(run, event, tick, around);
 }
@@ -228,18 +227,13 @@ fn step(run: &mut Run, event: Event, tick: Tick, around: &mut Around<'_>) {
 /// Appends under this leadership alone; what follows is left with the partition.
 fn append(run: &mut Run, records: &[Record], call: u64, tick: Tick, around: &mut Around<'_>) -> bool {
     let epoch = run.transactions.as_ref().map(|coordinator| coordinator.epoch);
-    let Some(part) = run.parts.get_mut(&TXN_PARTITION).filter(|part| Some(part.replica.assignment().leader_epoch) == epoch) else {
-        return false;
-    };
+    let Some((part, epoch)) = run.parts.get_mut(&TXN_PARTITION).zip(epoch) else { return false };
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for record in records {
         let (key, value) = encode(record);
         builder.append(1, Some(&key), value.as_deref(), &[]).expect("room");
     }
-    let mut effects = Vec::new();
-    let done = part.produce(tick, &Bytes::from(builder.finish()), Acks::All, None, (COORDINATOR, call), &mut effects);
-    around.left.extend(effects.into_iter().map(|effect| (TXN_PARTITION, effect)));
-    done.is_some()
+    part.produce_as_coordinator(tick, builder.finish().into(), epoch, call, around)
 }
 
 impl Coordinator {

@@ -1,6 +1,8 @@
 //! One run: time, the network, what goes wrong, and the calm at the end in which everything must be well again (I9).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::Arc;
 
 use super::bug::Bug;
 use super::checks::Checks;
@@ -9,17 +11,19 @@ use super::disk::tear_log;
 use super::groups::{GROUP_PARTITION, SHARED};
 use super::members::{ANSWER_MS, Member};
 use super::node::{Around, Message, Node, Truth};
-use super::partition::folder_of;
+use super::partition::{KEYED_PARTITION, folder_of, is_compacted};
+use super::report::{Invariant, Scenario, Summary, Violation};
 use super::reporters::Reporter;
 use super::transactions::TXN_PARTITION;
 use super::writers::Writer;
 use crate::controller::{Command, NewTopic, Partition, Reassignment, Replication};
 use crate::log::Shutdown;
+use crate::partition::planted::plant;
 use crate::replica::{Acks, ReplicaRules};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
-/// Two of records, the group's, and that of transactional ids.
-const PARTITIONS: i32 = 4;
+/// Two plain partitions, one for each coordinator, and [`KEYED_PARTITION`].
+const PARTITIONS: i32 = 5;
 /// Clients have numbers from here on; members of the group from there on.
 const CLIENTS: i32 = 100;
 const MEMBERS: i32 = 300;
@@ -27,10 +31,15 @@ const MEMBERS: i32 = 300;
 const DELAYS_MS: [u64; 4] = [3, 10, 40, 120];
 /// How late a message may come over a connection that was given up.
 const LATE_MS_MAX: u64 = 1_500;
+/// When the faults start. The topic exists and has some records by then.
+const FAULTS_FROM_MS: u64 = 700;
+/// A `replica.lag.time.max.ms` that outlasts the faults, so that only fast failover and fencing shrink an ISR.
+const LONG_LAG_MS: u64 = 30_000;
 /// How long a run may take to become well, after everything was mended.
 const CALM_MS_MAX: u64 = 20_000;
 
 /// What happens at a moment.
+#[derive(Debug)]
 enum What {
     Deliver { from: i32, to: i32, to_life: u32, message: Message },
     Poll { node: i32, life: u32 },
@@ -41,14 +50,6 @@ enum What {
     Heal,
     PlanTrim { partition: i32 },
     Trim { partition: i32, to: Offset },
-}
-
-/// What a run came to.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Summary {
-    pub acked_count: usize,
-    pub committed_count: usize,
-    pub simulated_ms: u64,
 }
 
 pub struct World {
@@ -75,11 +76,21 @@ pub struct World {
     delay_ms_max: u64,
     late_permille: u32,
     min_in_sync: u32,
+    /// Whether [`KEYED_PARTITION`] has a `delete.retention.ms` that runs out. A replica that loses data or starts empty must catch up
+    /// within that time, so these runs have no power loss and do not reassign that partition.
+    expires_tombstones: bool,
+    trace: Option<DefaultHasher>,
     storm_ends: u64,
     calm: bool,
     /// Nodes whose logs lost something since they were last in every ISR.
     torn: BTreeSet<i32>,
     _folder: tempfile::TempDir,
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        plant(None);
+    }
 }
 
 fn id(node: i32) -> BrokerId {
@@ -96,7 +107,8 @@ impl World {
         let folder = folder.expect("a folder");
         let count = if random.u32(0..5) == 0 { 5 } else { 3 };
         let min_in_sync = if random.u32(0..4) == 0 { 1 } else { 2 };
-        let rules = ReplicaRules { min_in_sync, lag_ms_max: 400, elects_uncleanly: false };
+        let lag_ms_max = if random.u32(0..4) == 0 { LONG_LAG_MS } else { 400 };
+        let rules = ReplicaRules { min_in_sync, lag_ms_max, elects_uncleanly: false };
         let voters: Vec<BrokerId> = (1..=count).map(id).collect();
         let node = |number: i32, rate: u64| {
             let place = folder.path().join(number.to_string());
@@ -110,6 +122,7 @@ impl World {
             Producer::new(103, 0, Acks::Leader, false),
             Producer::new(104, 1, Acks::All, false),
             Producer::new(105, 1, Acks::None, false),
+            Producer::new(106, KEYED_PARTITION, Acks::Leader, false),
         ];
         let consumers = (0..GROUP_PARTITION).map(|partition| Consumer::new(200 + partition, partition)).collect();
         World {
@@ -125,7 +138,7 @@ impl World {
             writers: vec![Writer::new(111), Writer::new(112)],
             last_due: BTreeMap::new(),
             isr_checked: BTreeMap::new(),
-            storm_ends: 1_500 + random.u64(1_500..4_000),
+            storm_ends: FAULTS_FROM_MS + random.u64(1_500..4_000),
             random,
             bug,
             checks: Checks::default(),
@@ -135,39 +148,52 @@ impl World {
             delay_ms_max: 3,
             late_permille: 0,
             min_in_sync,
+            expires_tombstones: min_in_sync == 1,
+            trace: None,
             calm: false,
             torn: BTreeSet::new(),
             _folder: folder,
         }
     }
 
+    /// Makes the run hash every event. Formatting the events is slow, so this is off by default.
+    pub fn traced(mut self) -> World {
+        self.trace = Some(DefaultHasher::new());
+        self
+    }
+
     /// Runs to the end, or to the first thing that does not hold.
-    pub fn run(mut self) -> Result<Summary, String> {
+    pub fn run(mut self) -> Result<Summary, Violation> {
+        plant(if let Some(Bug::Driver(bug)) = self.bug { Some(bug) } else { None });
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.at(self.now, What::Start { node });
         }
         self.at(1, What::Clients);
-        self.at(1_500, What::Trouble);
+        self.at(FAULTS_FROM_MS, What::Trouble);
         self.at(self.storm_ends, What::Heal);
-        while let Some(((now, _), what)) = self.agenda.pop_first() {
+        loop {
+            let ((now, _), what) = self.agenda.pop_first().expect("the clients' timer is always pending");
             self.now = now;
-            self.happen(what);
-            if let Some(broken) = self.checks.broken.take() {
-                return Err(format!("at {now} ms: {broken}"));
+            if let Some(trace) = &mut self.trace {
+                trace.write(format!("{now} {what:?} {}", self.random.get_seed()).as_bytes());
             }
-            if self.calm && self.is_well() {
+            let has_recovered = self.calm && matches!(what, What::Clients) && self.is_well();
+            if has_recovered {
                 self.check_settled();
-                let (acked_count, committed_count) = self.checks.counts();
-                return match self.checks.broken.take() {
-                    Some(broken) => Err(format!("in the end: {broken}")),
-                    None => Ok(Summary { acked_count, committed_count, simulated_ms: now }),
-                };
+            } else if self.storm_ends + CALM_MS_MAX < now {
+                let state = self.state();
+                self.checks.fail(Invariant::Liveness, || format!("no recovery within {CALM_MS_MAX} ms after the last fault: {state}"));
+            } else {
+                self.happen(what);
             }
-            if self.storm_ends + CALM_MS_MAX < now {
-                return Err(format!("I9: not well {CALM_MS_MAX} ms after everything was mended: {}", self.state()));
+            if let Some(Violation { invariant, details }) = self.checks.broken.take() {
+                return Err(Violation { invariant, details: format!("at {now} ms: {details}") });
+            }
+            if has_recovered {
+                let (scenarios, trace_hash) = (std::mem::take(&mut self.checks.scenarios), self.trace.as_ref().map(Hasher::finish));
+                return Ok(Summary { acked_count: self.checks.acked_count(), scenarios, trace_hash });
             }
         }
-        Err("nothing happens any more".to_owned())
     }
 
     fn at(&mut self, when: u64, what: What) {
@@ -195,6 +221,7 @@ impl World {
             }
             What::Trouble => (),
             What::Start { node } => self.start(node),
+            What::PeerGone { peer, .. } if self.nodes[&peer.get()].run.is_some() => (),
             What::PeerGone { at, peer } => self.with(at, |it, around| it.peer_gone(peer, around)),
             What::Heal => self.heal(),
             What::PlanTrim { partition } => self.plan_trim(partition),
@@ -207,13 +234,14 @@ impl World {
         let mut around = Around {
             now: self.now,
             bug: self.bug,
+            expires_tombstones: self.expires_tombstones,
             checks: &mut self.checks,
             truth: &mut self.truth,
             random: &mut self.random,
             sends: Vec::new(),
             marks: Vec::new(),
             committed: Vec::new(),
-            left: Vec::new(),
+            truncated: false,
             ended: Vec::new(),
             decided: false,
             died: false,
@@ -221,8 +249,12 @@ impl World {
         let it = self.nodes.get_mut(&node).expect("a node");
         act(it, &mut around);
         it.settle(&mut around);
-        let Around { sends, marks, committed, decided, died, .. } = around;
-        if decided {
+        let Around { sends, marks, committed, truncated, decided, died, .. } = around;
+        self.checks.cover(Scenario::FollowerTruncated, truncated);
+        if truncated {
+            self.isr_checked.clear();
+        }
+        if decided || truncated {
             self.check_isr();
         }
         for (partition, epoch, mark) in marks {
@@ -346,8 +378,9 @@ impl World {
     }
 
     fn make_topic(&mut self) {
-        let active = self.truth.image.brokers().filter(|broker| broker.is_active()).count();
-        if self.truth.image.topic("t").is_some() || active < self.nodes.len() {
+        if self.truth.image.topic("t").is_some()
+            || self.truth.image.brokers().filter(|broker| broker.is_active()).count() < self.nodes.len()
+        {
             return;
         }
         let Some(controller) = self.controller() else { return };
@@ -368,7 +401,10 @@ impl World {
             let life = self.nodes.get(&node).map_or(0, |it| it.life);
             self.at(self.now, What::Poll { node, life });
             let running = self.nodes.iter().filter(|(_, it)| it.run.is_some()).map(|(node, _)| id(*node)).collect();
-            self.nodes.values_mut().filter_map(|it| it.run.as_mut()).for_each(|run| run.quorum.peers_reached(&running));
+            for run in self.nodes.values_mut().filter_map(|it| it.run.as_mut()) {
+                run.quorum.peers_reached(&running);
+                run.exited_peers.remove(&id(node));
+            }
         }
     }
 
@@ -377,7 +413,9 @@ impl World {
             return;
         }
         self.nodes.get_mut(&node).expect("a node").end();
-        let restart = self.now + if self.calm { 50 } else { self.random.u64(20..1_200) };
+        // A leader removes an exited follower itself only after a second in which the controller has not fenced it.
+        let outage_ms = if self.nodes[&node].rules.lag_ms_max == LONG_LAG_MS { 600..2_000 } else { 20..1_200 };
+        let restart = self.now + if self.calm { 50 } else { self.random.u64(outage_ms) };
         self.at(restart, What::Start { node });
         for other in self.nodes.keys().copied().collect::<Vec<_>>() {
             if other != node && self.random.u32(0..10) < 7 {
@@ -421,6 +459,7 @@ impl World {
                     let _ = run.quorum.transfer_to(id(other));
                 }
             }
+            100..107 if at == KEYED_PARTITION && self.expires_tombstones => (),
             100..107 => self.reassign(at),
             _ => self.plan_trim(at % GROUP_PARTITION),
         }
@@ -444,8 +483,8 @@ impl World {
         }
         let leader = self.partition(partition).and_then(|partition| partition.leader).and_then(|leader| self.nodes.get(&leader.get()));
         let Some(part) = leader.and_then(|leader| leader.run.as_ref()?.parts.get(&partition)) else { return };
-        let mark = part.replica.high_watermark();
-        let stable = part.log.first_unstable(mark).map_or(mark, |first| first.min(mark));
+        let mark = part.replica().high_watermark();
+        let stable = part.log().first_unstable(mark).map_or(mark, |first| first.min(mark));
         let to = self.producers.iter().filter_map(|producer| producer.needs_from(partition)).fold(stable, Offset::min);
         self.at(self.now + DELAYS_MS[3] + LATE_MS_MAX, What::Trim { partition, to });
     }
@@ -498,10 +537,13 @@ impl World {
         for node in self.nodes.values() {
             node.disk.set_full(false);
         }
+        for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.at(self.now + 50, What::Start { node });
+        }
     }
 
-    fn partition(&self, at: i32) -> Option<Partition> {
-        self.truth.image.topic("t")?.partitions.get(usize::try_from(at).ok()?).map(|partition| Partition::clone(partition))
+    fn partition(&self, at: i32) -> Option<Arc<Partition>> {
+        self.truth.image.topic("t")?.partitions.get(usize::try_from(at).ok()?).cloned()
     }
 
     /// What a node has of a partition: where its log ends, and the epoch of the record before an offset.
@@ -509,8 +551,8 @@ impl World {
         let Some(it) = self.nodes.get(&node.get()) else { return (Offset::ZERO, None) };
         match it.run.as_ref().and_then(|run| run.parts.get(&partition)) {
             Some(part) => {
-                let last = Offset::new(upto.get() - 1).filter(|last| *last < part.log.end());
-                (part.log.end(), last.and_then(|last| part.log.epoch_at(last)))
+                let last = Offset::new(upto.get() - 1).filter(|last| *last < part.log().end());
+                (part.log().end(), last.and_then(|last| part.log().epoch_at(last)))
             }
             None => (it.tails.get(&partition).copied().unwrap_or(Offset::ZERO), None),
         }
@@ -557,12 +599,12 @@ impl World {
             let parts: Vec<_> =
                 partition.replicas.iter().filter_map(|id| self.nodes.get(&id.get())?.run.as_ref()?.parts.get(&at)).collect();
             let mark =
-                self.nodes.get(&leader.get()).and_then(|it| it.run.as_ref()?.parts.get(&at)).map(|part| part.replica.high_watermark());
+                self.nodes.get(&leader.get()).and_then(|it| it.run.as_ref()?.parts.get(&at)).map(|part| part.replica().high_watermark());
             let read = self.consumers.iter().filter(|consumer| consumer.partition == at).all(|consumer| Some(consumer.at) == mark);
             read && !is_moving
                 && partition.isr.len() == partition.replicas.len()
                 && parts.len() == partition.replicas.len()
-                && parts.iter().all(|part| Some(part.log.end()) == mark && Some(part.replica.high_watermark()) == mark)
+                && parts.iter().all(|part| Some(part.log().end()) == mark && Some(part.replica().high_watermark()) == mark)
         };
         self.producers.iter().all(Producer::is_idle)
             && self.writers.iter().all(Writer::is_idle)
@@ -603,13 +645,14 @@ impl World {
             let leader = self.partition(at)?.leader?;
             self.nodes.get(&leader.get())?.run.as_ref()
         };
-        let is_stable =
-            |at: i32| leads(at).and_then(|run| run.parts.get(&at)).is_some_and(|part| part.log.first_unstable(part.log.end()).is_none());
+        let is_stable = |at: i32| {
+            leads(at).and_then(|run| run.parts.get(&at)).is_some_and(|part| part.log().first_unstable(part.log().end()).is_none())
+        };
         let coordinator = leads(TXN_PARTITION).and_then(|run| run.transactions.as_ref());
         coordinator.is_some_and(|coordinator| coordinator.is_idle()) && (0..GROUP_PARTITION).all(is_stable)
     }
 
-    /// I1: whoever may be elected has all that was ever committed. Looked at whenever the cluster's state changes.
+    /// I1: whoever may be elected has all that was ever committed. Looked at whenever the cluster's state changes or a follower truncates.
     fn check_isr(&mut self) {
         self.forgive();
         for at in 0..PARTITIONS {
@@ -632,12 +675,15 @@ impl World {
         for at in 0..PARTITIONS {
             let Some(partition) = self.partition(at) else { continue };
             let holders = self.nodes.values().filter(|node| partition.replicas.contains(&node.id));
-            let logs: Vec<_> = holders.filter_map(|node| Some((node.id, &node.run.as_ref()?.parts.get(&at)?.log))).collect();
-            let idempotent = if GROUP_PARTITION <= at { &BTreeSet::new() } else { &idempotent };
-            self.checks.settled(at, &logs, idempotent);
+            let logs: Vec<_> = holders.filter_map(|node| Some((node.id, node.run.as_ref()?.parts.get(&at)?.log()))).collect();
+            if is_compacted(at) {
+                logs.iter().for_each(|(node, log)| self.checks.compacted_settled(at, *node, log));
+            } else {
+                self.checks.settled(at, &logs, &idempotent);
+            }
         }
         let leaders: Vec<_> = (0..GROUP_PARTITION).filter_map(|at| Some((at, self.partition(at)?.leader?.get()))).collect();
-        let log_of = |(at, leader): &(i32, i32)| Some(&self.nodes.get(leader)?.run.as_ref()?.parts.get(at)?.log);
+        let log_of = |(at, leader): &(i32, i32)| Some(self.nodes.get(leader)?.run.as_ref()?.parts.get(at)?.log());
         let logs: Vec<_> = leaders.iter().filter_map(log_of).collect();
         self.checks.transactions_settled(&logs);
     }
@@ -645,7 +691,7 @@ impl World {
     fn state(&self) -> String {
         let part = |node: &Node, at: i32| {
             let part = node.run.as_ref()?.parts.get(&at)?;
-            Some((part.log.end().get(), part.replica.high_watermark().get(), part.replica.assignment().clone()))
+            Some((part.log().end().get(), part.replica().high_watermark().get(), part.replica().assignment().clone()))
         };
         let nodes = self.nodes.values().map(|node| {
             let run = node.run.as_ref();

@@ -1,0 +1,79 @@
+//! The result of a run: the invariant that it violated, or the scenarios that it reached.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// The checked invariants. The numbers are those of ARCHITECTURE.md.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Invariant {
+    /// Acknowledged records survive, and every ISR member has all committed records.
+    Durability = 1,
+    /// A committed record is the same on all replicas and never changes.
+    LogMatching,
+    /// A leader's high watermark never falls and never passes the log of an ISR member.
+    HighWatermark,
+    /// There is one leader per epoch and per term, and an isolated leader accepts no writes.
+    SingleLeader,
+    /// Offsets and epochs increase within a log.
+    LogOrder,
+    /// Consumers receive exactly the committed records, in order.
+    CommittedReads,
+    /// An acknowledged record is on `min.insync.replicas` replicas.
+    MinInSync,
+    /// A partition has one owner in a group, and committed offsets are not lost.
+    GroupOwnership,
+    /// An append wakes delayed follower fetches, and the cluster recovers once the faults stop.
+    Liveness,
+    /// A transaction is visible in all of its partitions or in none.
+    Atomicity,
+    /// An idempotent producer's records are stored once, in order.
+    Idempotence,
+    /// Every replica of a compacted partition has the latest value of each key, and no value of a deleted key.
+    Compaction,
+}
+
+/// The first check that failed in a run.
+#[derive(Debug)]
+pub struct Violation {
+    pub invariant: Invariant,
+    pub details: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "I{} {:?}: {}", self.invariant as u8, self.invariant, self.details)
+    }
+}
+
+/// Situations that the default seeds must reach, so that a change to the workload cannot silently stop testing them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scenario {
+    FollowerTruncated,
+    /// A batch arrived while earlier ones were buffered.
+    CoalescedAppend,
+    ProduceToIsolatedLeader,
+    /// A leader proposed to remove a follower from the ISR because it had exited, before `replica.lag.time.max.ms` ran out.
+    ExitedFollowerRemoved,
+    RecordsCompacted,
+    TombstoneExpired,
+}
+
+impl Scenario {
+    pub const ALL: [Scenario; 6] = [
+        Scenario::FollowerTruncated,
+        Scenario::CoalescedAppend,
+        Scenario::ProduceToIsolatedLeader,
+        Scenario::ExitedFollowerRemoved,
+        Scenario::RecordsCompacted,
+        Scenario::TombstoneExpired,
+    ];
+}
+
+/// The result of a run that violated nothing.
+#[derive(Debug)]
+pub struct Summary {
+    pub acked_count: usize,
+    pub scenarios: BTreeSet<Scenario>,
+    /// The hash of every event with its time and payload, if the run was traced.
+    pub trace_hash: Option<u64>,
+}
