@@ -15,6 +15,8 @@ pub mod raft;
 pub mod replica;
 #[cfg(test)]
 mod sim;
+#[doc(hidden)]
+pub mod toolkit;
 pub mod txn;
 pub mod types;
 pub mod wire;

@@ -23,33 +23,18 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("inspect", &["types", "os", "wire", "log"]),
     ("client", &["types", "wire", "config", "access"]),
     ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "partition", "client"]),
+    ("toolkit", &["types", "config", "client"]),
     ("cluster", &["types", "os", "wire", "config", "client"]),
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "partition"]),
 ];
 /// What the binary may name as `klog::Y`.
-const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect"];
+const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect", "toolkit"];
 /// The modules of the binary; each may name those before it.
-const BINARY_ORDER: &[&str] = &[
-    "advice",
-    "rights",
-    "exit",
-    "text",
-    "flags",
-    "output",
-    "signals",
-    "threads",
-    "report",
-    "profiles",
-    "client_file",
-    "session",
-    "cmd",
-    "cli",
-    "main",
-];
+const BINARY_ORDER: &[&str] = &["exit", "flags", "output", "process", "session", "cmd", "cli", "main"];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
 /// Modules in which futures may be awaited.
-const ASYNC: &[&str] = &["client", "broker", "cluster"];
+const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit"];
 const LINES_MAX: usize = 800;
 
 /// A Rust file, taken apart.
@@ -264,11 +249,12 @@ fn tidy_nothing_is_written_where_it_may_not_stand() {
         if in_library {
             source.ban(" panic!(", "is an error of the module, or an assert of what we ourselves keep", &mut bad);
             source.ban("anyhow", "is for the binary", &mut bad);
+            source.ban("clap::", "is for the binary", &mut bad);
             source.ban("println!(", "is for the binary", &mut bad);
         }
         if !may_await {
-            source.ban("async fn", "is for broker, client and cluster", &mut bad);
-            source.ban(".await", "is for broker, client and cluster", &mut bad);
+            source.ban("async fn", "is for broker, client, cluster and toolkit", &mut bad);
+            source.ban(".await", "is for broker, client, cluster and toolkit", &mut bad);
         }
         if is_core {
             for pattern in ["HashMap", "HashSet", "Instant::now", "SystemTime::now", "std::thread", "tokio::", "std::fs", "getrandom"] {

@@ -25,10 +25,9 @@ use std::ffi::OsString;
 use clap::builder::ValueParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::advice::{self, Aim};
-use crate::exit::{Failure, Silent};
+use crate::exit::advice::{self, Aim};
+use crate::exit::{Failure, Silent, rights};
 use crate::output::{self, Talk};
-use crate::rights;
 
 /// The top-level command.
 const ROOT: Verb = Verb {

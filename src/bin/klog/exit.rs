@@ -2,16 +2,17 @@
 //! 0 is "all done", 1 "something failed", 2 "you typed something that klog does not understand". Broken pipe is success.
 //! It must never know which verb ran.
 
+pub mod advice;
 pub mod cluster;
+pub mod rights;
+mod toolkit;
 
 use std::fmt;
 use std::io;
 
-use klog::client::ErrorCode;
-use klog::client::{ApiKey, CONSUMER_PROTOCOL, ClientError, ConfigError};
+use klog::client::{ApiKey, CONSUMER_PROTOCOL, ClientError, ConfigError, ErrorCode};
+use klog::toolkit::ToolError;
 use serde_json::{Value, json};
-
-use crate::{advice, rights};
 
 /// What to do where no broker is.
 const HOW_TO_START: &str =
@@ -104,6 +105,9 @@ pub fn explain(error: &anyhow::Error) -> Failure {
     for cause in error.chain() {
         if let Some(failure) = cause.downcast_ref::<Failure>() {
             return Failure { message, hint: failure.hint.clone(), ..*failure };
+        }
+        if let Some(error) = cause.downcast_ref::<ToolError>() {
+            return Failure { message, ..error.into() };
         }
         if let Some(error) = cause.downcast_ref::<ClientError>() {
             return of_client(error, message);

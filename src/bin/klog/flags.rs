@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 pub use klog::config::items;
+use klog::toolkit::format::time::parse_duration;
 use klog::types::{BrokerId, limits};
 use regex::Regex;
 
 use crate::exit::Failure;
-use crate::text::time::parse_duration;
 
 /// The plain arguments or repeated flag of this name.
 pub fn texts<'a>(matches: &'a ArgMatches, name: &str) -> Vec<&'a str> {

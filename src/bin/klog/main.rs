@@ -1,20 +1,13 @@
 //! The `klog` command: picks the verb, runs it, and ends with the exit code that its outcome stands for.
 //! It must never know what a verb does.
 
-mod advice;
 mod cli;
-mod client_file;
 mod cmd;
 mod exit;
 mod flags;
 mod output;
-mod profiles;
-mod report;
-mod rights;
+mod process;
 mod session;
-mod signals;
-mod text;
-mod threads;
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -26,7 +19,7 @@ fn main() -> ExitCode {
     let code = output::finish(cli::run(words));
     if code != ExitCode::SUCCESS {
         let _ = std::io::stdout().flush();
-        signals::pass_key_on();
+        process::signals::pass_key_on();
     }
     code
 }

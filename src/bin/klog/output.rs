@@ -1,6 +1,8 @@
 //! What a command says: data on stdout, talk on stderr; tables for a person, one JSON object for a script; questions before
 //! anything is destroyed. It must never know what the data means.
 
+pub mod report;
+
 use std::fmt;
 use std::fs::{File, Metadata};
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -14,14 +16,14 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
+use klog::toolkit::Reporter;
 use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
-use crate::advice;
-use crate::exit::{Failure, Silent, explain, is_broken_pipe};
+use crate::exit::{Failure, Silent, advice, explain, is_broken_pipe};
 
 /// Whether failures go to stdout as JSON. It is a static because a failure may come before any flag is understood.
 static JSON: AtomicBool = AtomicBool::new(false);
@@ -379,6 +381,20 @@ fn rate_of(unit: Unit, done: u64, took: Duration) -> String {
 fn time_left(done: u64, all: u64, took: Duration) -> String {
     let left = Duration::try_from_secs_f64(took.as_secs_f64() * all.saturating_sub(done) as f64 / done as f64);
     left.map(|left| format!("{:#}", HumanDuration(left))).unwrap_or_default()
+}
+
+impl Reporter for Talk {
+    fn warn(&self, message: &str) {
+        Talk::warn(self, message);
+    }
+
+    fn info(&self, message: &str) {
+        Talk::note(self, message);
+    }
+
+    fn debug(&self, message: &str) {
+        Talk::explain(self, message);
+    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,9 @@
 //! then a local cluster that runs, then localhost; and the question before something is destroyed there.
 //! It must never know what a verb asks of them.
 
+pub mod client_file;
+pub mod profiles;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
@@ -9,22 +12,22 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Topics, with_port};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, Topics, with_port};
 use klog::cluster::{self, ClusterError};
-use klog::types::TopicName;
+use klog::toolkit::Endpoint;
+use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::toolkit::offsets::{self, Watermarks};
+use klog::types::{Offset, TopicName, TopicPartition};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::advice;
-use crate::client_file::{self, BROKERS, ClientFile};
+use self::client_file::{BROKERS, ClientFile};
+use self::profiles::{Picked, Profile, Profiles};
 use crate::exit::cluster::{failure, no_controller};
-use crate::exit::{self, Failure};
+use crate::exit::{self, Failure, advice};
 use crate::flags::{in_kafkas_words, property, text, texts, typed_properties};
 use crate::output::Talk;
-use crate::profiles::{self, Picked, Profile, Profiles};
-use crate::signals;
+use crate::process::signals;
 
-/// How long a verb that reads up to an end waits for a partition that nobody leads. Apache Kafka takes 13 s to elect after a crash.
-pub const LEADERLESS_MAX: Duration = Duration::from_secs(20);
 /// How long a broker that has a controller is looked for, where one without will do.
 const CURRENT_MAX: Duration = Duration::from_secs(3);
 
@@ -73,7 +76,7 @@ impl Session {
 
     /// Connects with a changed configuration, for a verb that moves much data: the client works beside the caller's thread.
     pub fn open_parallel(target: Target) -> anyhow::Result<Session> {
-        crate::threads::check(WORKERS_COUNT)?;
+        crate::process::threads::check(WORKERS_COUNT)?;
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
         let talk = target.talk;
         let session = Session::connect(runtime, target)?;
@@ -138,6 +141,31 @@ impl Session {
     /// All settings of a topic, in order of name.
     pub fn topic_settings(&self, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
         self.wait(self.client.admin().topic_configs(topic))
+    }
+
+    /// Returns the client and its runtime, for the blocking functions of the toolkit.
+    pub fn endpoint(&self) -> Endpoint<'_> {
+        Endpoint { client: &self.client, runtime: &self.runtime }
+    }
+
+    /// Blocks on [`offsets::list_partitions`].
+    pub fn partitions(&self, topic: &str, selected: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
+        self.wait(offsets::list_partitions(&self.client, topic, selected))
+    }
+
+    /// Fetches the log start offsets and high watermarks.
+    pub fn watermarks(&self, tps: &[TopicPartition]) -> Result<Watermarks, ClientError> {
+        self.watermarks_at(tps, Isolation::ReadUncommitted)
+    }
+
+    /// Fetches the start and end offsets that a consumer sees at this isolation level.
+    pub fn watermarks_at(&self, tps: &[TopicPartition], isolation: Isolation) -> Result<Watermarks, ClientError> {
+        self.wait(Watermarks::fetch(&self.client.admin(), tps, isolation))
+    }
+
+    /// Blocks on [`offsets::resolve`].
+    pub fn resolve_offsets(&self, expr: OffsetExpr, watermarks: &Watermarks) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+        self.wait(offsets::resolve(&self.client.admin(), expr, watermarks))
     }
 
     /// Not generic, or the runtime's loop would be compiled anew for each question that any verb asks.
@@ -492,7 +520,7 @@ fn local(talk: Talk) -> Result<Named, Failure> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::profiles::tests::example;
+    use crate::session::profiles::tests::example;
 
     #[test]
     fn the_first_who_names_brokers_wins() {

@@ -20,7 +20,8 @@ pub(super) fn exponential(first: Duration, max: Duration, attempt: u32) -> Durat
 
 impl ClientConfig {
     /// Returns `retry.backoff.ms` with jitter, for retries whose delay does not grow.
-    pub(super) fn retry_delay(&self) -> Duration {
+    #[doc(hidden)]
+    pub fn retry_delay(&self) -> Duration {
         backoff(self.retry_backoff, self.retry_backoff_max.max(self.retry_backoff), 0)
     }
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::exit::Failure;
 use crate::flags::{text, texts};
 use crate::output::Talk;
-use crate::report::{Report, count_of};
+use crate::output::report::{Report, count_of};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["user", "permission", "operation", "resource", "name", "from"];

@@ -10,16 +10,16 @@ use anyhow::Context;
 use clap::ArgMatches;
 use hdrhistogram::Histogram;
 use klog::client::{ClientError, Consumer, Deliveries, Event, NewRecord, NewTopic, Position, Producer, PushError, TopicWriter};
+use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition, limits};
 use serde_json::{Value, json};
 
-use super::place::{self, Ends};
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::{number, text};
+use crate::output::report::count_of;
 use crate::output::{Talk, Unit};
-use crate::report::count_of;
-use crate::session::{self, LEADERLESS_MAX, Own, Session};
-use crate::signals::Stop;
+use crate::process::signals::Stop;
+use crate::session::{self, Own, Session};
 
 /// The longest time that a histogram tells apart, in microseconds.
 const LATENCY_MAX_US: u64 = 86_400_000_000;
@@ -228,11 +228,11 @@ impl Place {
 
     /// A record that did not come by then is lost: a leader that stands still has been given up, and the next one found.
     fn lost_after(&self) -> Duration {
-        self.session.client.config().request_timeout + LEADERLESS_MAX
+        self.session.client.config().request_timeout + NO_LEADER_TIMEOUT
     }
 
     fn partitions(&self) -> anyhow::Result<Vec<TopicPartition>> {
-        Ok(place::partitions_of(&self.session, self.topic.as_str(), None)?)
+        Ok(self.session.partitions(self.topic.as_str(), None)?)
     }
 }
 
@@ -254,7 +254,7 @@ pub fn consume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             }
         }
         let tps = place.partitions()?;
-        let ends = Ends::read_as(&place.session, &tps, place.session.client.config().consumer.isolation)?.whole()?;
+        let ends = place.session.watermarks_at(&tps, place.session.client.config().consumer.isolation)?.require_all()?;
         let total: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
         let mut consumer = place.session.enter(|| Consumer::new(&place.session.client));
         let began = Instant::now();
@@ -303,7 +303,7 @@ impl Place {
         let producer = self.session.enter(|| Producer::new(&self.session.client, move |deliveries| lock(&shared).take(deliveries, began)));
         let mut writer = self.session.wait(producer.topic(&self.topic))?;
         let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
-        consumer.give_up_after(Some(LEADERLESS_MAX));
+        consumer.give_up_after(Some(NO_LEADER_TIMEOUT));
         let tps = self.partitions()?;
         let positions: Vec<_> = tps.iter().map(|tp| (tp.clone(), Position::Latest)).collect();
         self.session.wait(consumer.assign(&positions))?;

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use clap::ArgMatches;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, together};
+use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, retains_less, synonym_as_topic_value};
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::settings::{TOLD_WITHIN, config_json, for_topics, keeps_less, set_by, source_of, tell_remarks, value_of};
+use crate::cmd::settings::{config_json, set_by, source_of, tell_remarks, value_of};
 use crate::exit::Failure;
 use crate::flags::{number, setting, texts};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
 
 /// Shows settings of every broker, or of one.
@@ -148,7 +149,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
 /// The settings of that broker or of all, by their ids, as far as they say them. Who may change them need not see them.
 fn settings(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String, Vec<ConfigEntry>> {
     let asked = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
-    let admin = session.client.admin().within(TOLD_WITHIN);
+    let admin = session.client.admin().within(DESCRIBE_TIMEOUT);
     let told = session.wait(together(asked.iter().map(|resource| admin.configs_if_told(resource.clone(), true))));
     asked.into_iter().zip(told).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect()
 }
@@ -180,14 +181,14 @@ fn has_topics_keep_less(entries: &[ConfigEntry], change: &AlterConfig, source: C
     let names = [change.name.as_str()].into_iter().chain(weaker.iter().copied());
     let found = names.filter_map(|name| entries.iter().find(|entry| entry.name == name));
     let mut given = found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
-    let was = given.clone().next().and_then(for_topics);
+    let was = given.clone().next().and_then(synonym_as_topic_value);
     let will_be = match &change.op {
         AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
-        AlterOp::Delete => given.find(|synonym| synonym.source != source).and_then(for_topics),
+        AlterOp::Delete => given.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value),
     };
     let of_topics = change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
     // Any of them may be compacted.
-    of_topics.zip(will_be.zip(was)).is_some_and(|(name, (will_be, was))| keeps_less("compact", name, &will_be, &was))
+    of_topics.zip(will_be.zip(was)).is_some_and(|(name, (will_be, was))| retains_less("compact", name, &will_be, &was))
 }
 
 fn no_setting(key: &str) -> Failure {

@@ -8,22 +8,22 @@ use std::path::Path;
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::inspect::{self, BatchHeader, DataFolder, FolderError, FoundBatch, Partition, Piece};
+use klog::toolkit::format::internal::DecodedRecord;
+use klog::toolkit::format::jsonl::{self, Embed};
+use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::toolkit::format::time::format_time;
 use serde_json::{Value, json};
 
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::text;
+use crate::output::report::{Report, count_of, or_dash, size_of};
 use crate::output::{Talk, Unit};
-use crate::report::{Report, count_of, or_dash, size_of};
-use crate::text::format::Format;
-use crate::text::internal::Readable;
-use crate::text::jsonl::{self, Embed};
-use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
-use crate::text::time::show_time;
 
 /// What a dump shows.
 enum Shown {
     Batches,
-    Format(Box<Format>),
+    Format(Box<OutputFormat>),
     JsonLines,
 }
 
@@ -31,7 +31,7 @@ enum Shown {
 pub fn dump(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let shown = match (text(matches, "format"), matches.get_flag("json-lines")) {
         (Some(_), true) => return Err(Failure::usage("-f and -J cannot be used together: both set the output format").into()),
-        (Some(format), false) => Shown::Format(Box::new(Format::parse(format, b"")?)),
+        (Some(format), false) => Shown::Format(Box::new(OutputFormat::parse(format, b"")?)),
         (None, true) => Shown::JsonLines,
         (None, false) => Shown::Batches,
     };
@@ -123,7 +123,7 @@ fn write_batch(out: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'_>,
             format!("{bytes_len} bytes"),
             facts.compression.to_owned(),
             format!("epoch {}", header.leader_epoch),
-            format!("{} {}", facts.timestamp_type(), show_time(header.max_timestamp)),
+            format!("{} {}", facts.timestamp_type(), format_time(header.max_timestamp)),
         ];
         words.extend(producer.map(|(id, epoch, sequence)| format!("producer {id} epoch {epoch} sequence {sequence}")));
         words.extend(facts.transactional.then(|| "transactional".to_owned()));
@@ -144,8 +144,8 @@ fn write_records(
     let facts = facts(batch.header());
     let mut written = Ok(());
     let read = batch.records(|offset, timestamp, record| {
-        let headers: Vec<RowHeader<'_>> = record.headers.map(|header| RowHeader { name: header.key, value: header.value }).collect();
-        let row = Row {
+        let headers: Vec<HeaderView<'_>> = record.headers.map(|header| HeaderView { name: header.key, value: header.value }).collect();
+        let row = RecordView {
             topic: &partition.topic,
             partition: partition.number,
             offset,
@@ -154,15 +154,15 @@ fn write_records(
             key: record.key,
             value: record.value,
             headers: &headers,
-            marks: Marks { log_start: -1, last_stable: -1, high_watermark: -1 },
+            marks: LogOffsets { log_start: -1, last_stable: -1, high_watermark: -1 },
             index: *index,
         };
         *index += 1;
-        let readable = if raw { None } else { Readable::of(&row) };
+        let readable = if raw { None } else { DecodedRecord::of(&row) };
         written = match &readable {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
-                write_record(out, &Row { key: Some(readable.key.as_bytes()), value, ..row }, shown, Embed::Both)
+                write_record(out, &RecordView { key: Some(readable.key.as_bytes()), value, ..row }, shown, Embed::Both)
             }
             None => write_record(out, &row, shown, Embed::Nothing),
         };
@@ -172,7 +172,7 @@ fn write_records(
     Ok(written?)
 }
 
-fn write_record(out: &mut Vec<u8>, row: &Row<'_>, shown: &Shown, embed: Embed) -> Result<(), Failure> {
+fn write_record(out: &mut Vec<u8>, row: &RecordView<'_>, shown: &Shown, embed: Embed) -> Result<(), Failure> {
     match shown {
         Shown::Batches => {}
         Shown::Format(format) => format.check_sizes(row).map(|()| format.write(out, row))?,
@@ -181,8 +181,8 @@ fn write_record(out: &mut Vec<u8>, row: &Row<'_>, shown: &Shown, embed: Embed) -
     Ok(())
 }
 
-fn facts(header: &BatchHeader) -> BatchFacts {
-    BatchFacts {
+fn facts(header: &BatchHeader) -> BatchMetadata {
+    BatchMetadata {
         log_append_time: header.attributes.timestamp_type() == klog::client::TimestampType::LogAppendTime,
         leader_epoch: header.leader_epoch,
         producer_id: header.producer_id,

@@ -6,14 +6,14 @@ use clap::ArgMatches;
 use klog::client::PROPERTIES;
 use serde_json::json;
 
-use crate::advice::word;
-use crate::client_file::{BROKERS, ClientFile, oauth_module, replaces};
+use crate::exit::advice::word;
 use crate::exit::{self, Failure};
 use crate::flags::{in_kafkas_words, setting, text, texts};
 use crate::output::Talk;
-use crate::profiles::Profiles;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session;
+use crate::session::client_file::{BROKERS, ClientFile, oauth_module, replaces};
+use crate::session::profiles::Profiles;
 
 /// Lists profiles.
 pub fn list(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::exit::Failure;
 use crate::flags::{setting, text, texts};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["user", "client id", "ip", "limit", "value"];

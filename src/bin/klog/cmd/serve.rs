@@ -5,7 +5,7 @@ mod settings_file;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +16,16 @@ use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, ListenerConf
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
+use klog::toolkit::listeners::{
+    HostPort, Listeners, check_standalone, host_of, is_loopback, parse_advertised_address, parse_host_port, parse_listen_address,
+    parse_voters, with_default_host,
+};
 use klog::types::BrokerId;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
 
-use self::kafka_keys::Listeners;
 use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
@@ -44,7 +47,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let workers_count = klog::broker::prepare_workers();
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
-    crate::threads::check(workers_count + OWN_THREADS_MIN)?;
+    crate::process::threads::check(workers_count + OWN_THREADS_MIN)?;
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
     let outcome = runtime.block_on(serve(config, talk));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
@@ -93,8 +96,10 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     let disk = tell_disk(node.disk.watch(), data, talk);
     let compaction = tell_compaction(node.disk.watch_compaction(), talk);
     let failed = tokio::select! {
-        _ = ends.next() => None,
+        // A signal that arrives together with a fatal error must not turn it into a clean exit.
+        biased;
         why = server.failed() => Some(why),
+        _ = ends.next() => None,
         never = disk => match never {},
         never = compaction => match never {},
         never = tell_notices(notices, async |lines| say_aside(lines, talk).await) => match never {},
@@ -175,7 +180,7 @@ async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Tal
 }
 
 fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
-    if let Some(path) = crate::client_file::typed(matches) {
+    if let Some(path) = crate::session::client_file::typed(matches) {
         return Err(Failure::usage("-F is for client properties").hint(format!("use '-c {path}' to load a broker config file")).into());
     }
     let mut config = ServerConfig::default();
@@ -221,10 +226,10 @@ struct Joining {
 
 /// Takes of Kafka's listeners what no flag has said since of the first one. That of its controller is where other nodes connect, if there are any.
 fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), Failure> {
-    let (bound, told) = (Listeners::of(&config.settings, "listeners")?, Listeners::of(&config.settings, "advertised.listeners")?);
+    let (bound, told) = (Listeners::parse(&config.settings, "listeners")?, Listeners::parse(&config.settings, "advertised.listeners")?);
     bound.check_controller(&config.settings, given.peers.as_ref().is_some_and(|peers| peers.contains_key(&config.node_id)))?;
     if given.peers.is_none() {
-        check_alone(&config.settings, &bound, &told)?;
+        check_standalone(&config.settings, &bound, &told)?;
     }
     // The only voter names nobody else; who gives it a secret expects others to join.
     let has_others = given.peers.iter().flatten().any(|(id, _)| *id != config.node_id || given.secret.is_some());
@@ -235,11 +240,16 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
             .hint(format!("add {name}://HOST:PORT to listeners")));
     }
     let refused = |key: &'static str| move |why| Failure::usage(format!("{why} (in {key})"));
-    let listen = |name: &str| bound.address_of(name).map(|at| listening(&everywhere(at)).map_err(refused("listeners"))).transpose();
+    let listen = |name: &str| {
+        bound.address_of(name).map(|at| parse_listen_address(&with_default_host(at)).map_err(refused("listeners"))).transpose()
+    };
     let advertise = |name: &str| {
         // An address without a host says no more than the listener does.
         let says_more = |told: &&str| !told.starts_with(':') || bound.address_of(name).is_none_or(|bound| !bound.ends_with(told));
-        told.address_of(name).filter(says_more).map(|at| advertising(at).map_err(refused("advertised.listeners"))).transpose()
+        told.address_of(name)
+            .filter(says_more)
+            .map(|at| parse_advertised_address(at).map(to_advertised).map_err(refused("advertised.listeners")))
+            .transpose()
     };
     if let Some((first, _)) = names.next() {
         config.listener_name = Some(first.clone());
@@ -257,36 +267,9 @@ fn take_listeners(config: &mut ServerConfig, given: &mut Joining) -> Result<(), 
         config.more_listeners.push(ListenerConfig { name: name.clone(), listen, advertise: advertise(name)? });
     }
     if let Some(at) = bound.controller.as_ref().filter(|_| has_others && given.internal_listen.is_none()) {
-        given.internal_listen = Some(listening(&everywhere(at)).map_err(refused("listeners"))?);
+        given.internal_listen = Some(parse_listen_address(&with_default_host(at)).map_err(refused("listeners"))?);
     }
     Ok(())
-}
-
-/// Where it is listened on, no host is every address of the machine.
-fn everywhere(address: &str) -> String {
-    if address.starts_with(':') { format!("{}{address}", any_host()) } else { address.to_owned() }
-}
-
-/// What listens on all addresses of this machine: those of IPv6, too, where it has that and one socket takes both kinds.
-fn any_host() -> &'static str {
-    let takes_both = std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.starts_with(b"0"));
-    if takes_both && UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" }
-}
-
-/// Fails where Kafka would look for a controller elsewhere: nodes that were meant to be one cluster must not run as one each.
-fn check_alone(settings: &config::Settings, bound: &Listeners, told: &Listeners) -> Result<(), Failure> {
-    let is_own = |address: &str| {
-        let is_ours = |host: &str| is_loopback(host) || told.clients.iter().any(|(_, told)| host_of(told) == Some(host));
-        let is_here = |own: &str| host_of(address).is_some_and(is_ours) && own.rsplit(':').next() == address.rsplit(':').next();
-        told.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
-    };
-    match kafka_keys::controllers(settings).find(|address| !is_own(address)) {
-        Some(other) => {
-            Err(Failure::usage(format!("controller.quorum.bootstrap.servers contains {other}, which is not a listener of this node"))
-                .hint("list the voters with their node ids: use controller.quorum.voters=1@HOST:PORT,… or --peers"))
-        }
-        None => Ok(()),
-    }
 }
 
 /// A node that was told nothing about others is alone. The others do not believe one that does not know the secret.
@@ -318,7 +301,7 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
     let is_name = |told: &Advertised| told.host != "fd" && told.host.parse::<IpAddr>().is_err() && !is_loopback(&told.host);
     let more = config.more_listeners.iter_mut().map(|more| (&more.listen, &mut more.advertise));
     for (listen, advertise) in given.listens.then_some((&config.listen, &mut config.advertise)).into_iter().chain(more) {
-        *advertise = advertise.take().or_else(|| advertised(listen).filter(is_name));
+        *advertise = advertise.take().or_else(|| parse_host_port(listen).map(to_advertised).filter(is_name));
     }
     config.cluster = Some(ClusterConfig { internal_listen, voters, secret });
     Ok(())
@@ -331,38 +314,6 @@ fn misleading(config: &ServerConfig) -> Option<String> {
     let is_near = config.listeners().iter().all(|each| each.advertise.is_none() && host_of(&each.listen).is_some_and(is_loopback));
     let why = || format!("clients on other machines cannot reach the advertised address {}; set --listen or --advertise", config.listen);
     (is_far && is_near).then(why)
-}
-
-/// The host of `host:port`; a socket that was handed over has none.
-fn host_of(address: &str) -> Option<&str> {
-    address.rsplit_once(':').map(|(host, _)| host).filter(|host| *host != "fd")
-}
-
-fn is_loopback(host: &str) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
-}
-
-/// `1@host:port,2@host:port`.
-fn peers(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
-    let mut peers = BTreeMap::new();
-    for peer in value.split(',') {
-        let parsed =
-            peer.trim().split_once('@').and_then(|(id, address)| Some((id.parse().ok().and_then(BrokerId::new)?, advertised(address)?)));
-        let Some((id, Advertised { host, port })) = parsed else {
-            return Err(format!("invalid peer '{peer}': expected ID@HOST:PORT"));
-        };
-        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        if port == 0 && value.contains(',') {
-            return Err(format!("invalid peer '{peer}': other nodes cannot connect to port 0"));
-        }
-        if peers.iter().any(|(other, known)| *other != id && *known == address) {
-            return Err(format!("two nodes have the address {address}"));
-        }
-        if peers.insert(id, address).is_some() {
-            return Err(format!("duplicate node id {id} in '{value}'"));
-        }
-    }
-    Ok(peers)
 }
 
 /// The voters that are named found a quorum where this is one of them and has none yet. Once there is one its own log says who votes, which may
@@ -386,15 +337,15 @@ fn take(config: &mut ServerConfig, given: &mut Joining, name: &str, value: &str)
                 value.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("invalid node id '{value}': expected 0 to 2147483647"))?;
         }
         "listen" => {
-            config.listen = listening(value)?;
+            config.listen = parse_listen_address(value)?;
             given.listens = true;
         }
-        "advertise" => config.advertise = Some(advertising(value)?),
-        "internal-listen" => given.internal_listen = Some(listening(value)?),
-        "peers" => given.peers = Some(peers(value)?),
+        "advertise" => config.advertise = Some(parse_advertised_address(value).map(to_advertised)?),
+        "internal-listen" => given.internal_listen = Some(parse_listen_address(value)?),
+        "peers" => given.peers = Some(parse_voters(value)?),
         "secret" => given.secret = Some(value.to_owned()),
         "data" => config.data = PathBuf::from(value),
-        "http" => config.http = Some(listening(value)?),
+        "http" => config.http = Some(parse_listen_address(value)?),
         key => take_key(config, given, &format!("{key}={value}"))?,
     }
     Ok(())
@@ -414,32 +365,6 @@ fn take_key(config: &mut ServerConfig, given: &mut Joining, setting: &str) -> Re
     read.and_then(|value| take(config, given, flag, &value)).map_err(|why| format!("{why} ({key} is equivalent to --{flag})"))
 }
 
-/// An address to listen on, or a socket that was handed over (`fd:N`).
-fn listening(value: &str) -> Result<String, String> {
-    match value.starts_with("fd:") || advertised(value).is_some() {
-        true => Ok(value.to_owned()),
-        false => Err(format!("invalid address '{value}': expected HOST:PORT")),
-    }
-}
-
-/// An address that clients are to be told.
-fn advertising(value: &str) -> Result<Advertised, String> {
-    let told = advertised(value).ok_or_else(|| format!("invalid address '{value}': expected HOST:PORT"))?;
-    if told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-        return Err(format!("cannot advertise the wildcard address '{value}': use a host name or address that clients can reach"));
-    }
-    Ok(told)
-}
-
-fn advertised(address: &str) -> Option<Advertised> {
-    /// RFC 1035.
-    const HOST_BYTES_MAX: usize = 253;
-    let (host, port) = address.rsplit_once(':')?;
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let is_host = (1..=HOST_BYTES_MAX).contains(&host.len()) && !host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
-    Some(Advertised { host: is_host.then(|| host.to_owned())?, port: port.parse().ok()? })
-}
-
 fn not_started(error: StartError) -> anyhow::Error {
     match &error {
         StartError::Listen { error: why, .. } if why.kind() == std::io::ErrorKind::AddrInUse => {
@@ -451,15 +376,21 @@ fn not_started(error: StartError) -> anyhow::Error {
     }
 }
 
+fn to_advertised(HostPort { host, port }: HostPort) -> Advertised {
+    Advertised { host, port }
+}
+
 #[cfg(test)]
 mod tests {
+    use klog::toolkit::listeners::wildcard_host;
+
     use super::*;
 
     #[test]
     fn an_even_number_founds_no_quorum() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut config = ServerConfig { data: folder.path().to_owned(), ..ServerConfig::default() };
-        let (two, three) = (peers("1@h:1,2@h:2").expect("two"), peers("1@h:1,2@h:2,3@h:3").expect("three"));
+        let (two, three) = (parse_voters("1@h:1,2@h:2").expect("two"), parse_voters("1@h:1,2@h:2,3@h:3").expect("three"));
         assert!(can_elect(&config, &three).is_ok());
         assert!(can_elect(&config, &two).expect_err("one of two").message.contains("cannot form a quorum of 2 voters"));
         config.node_id = BrokerId::new(4).expect("not negative");
@@ -491,7 +422,7 @@ mod tests {
             format!(
                 "{} {} {}:{} {}",
                 config.node_id,
-                config.listen.replace(any_host(), "*"),
+                config.listen.replace(wildcard_host(), "*"),
                 advertised.host,
                 advertised.port,
                 config.data.display()
@@ -530,7 +461,7 @@ mod tests {
             let got = config(&["-c", file.to_str().expect("a name")]).map(|config| {
                 let told = config.advertise.map_or("-".to_owned(), |told| format!("{}:{}", told.host, told.port));
                 format!("{} {told} {}", config.listen, config.cluster.map_or("alone".to_owned(), |cluster| cluster.internal_listen))
-                    .replace(any_host(), "*")
+                    .replace(wildcard_host(), "*")
             });
             assert!(got.as_ref().unwrap_or_else(|error| error).contains(expected), "{more}: {got:?}");
         };
@@ -560,7 +491,7 @@ mod tests {
             };
             let got =
                 config(&words.split(' ').collect::<Vec<_>>()).map(|config| config.listeners().into_iter().map(shown).collect::<Vec<_>>());
-            let got = got.map_or_else(|error| error, |all| all.join(", ").replace(any_host(), "*"));
+            let got = got.map_or_else(|error| error, |all| all.join(", ").replace(wildcard_host(), "*"));
             assert_eq!(got, expected, "{more}");
         };
         let both = "--set listeners=IN://kafka:29092,OUT://:9092";
@@ -606,25 +537,6 @@ mod tests {
                 (expected, is_warned),
                 "{internal_listen}"
             );
-        }
-    }
-
-    #[test]
-    fn peers_are_numbers_and_addresses() {
-        let read = peers("1@127.0.0.1:1,2@h:2, 3@[::1]:3").expect("three");
-        let shown: Vec<String> = read.iter().map(|(id, address)| format!("{id} {address}")).collect();
-        assert_eq!(shown, ["1 127.0.0.1:1", "2 h:2", "3 [::1]:3"]);
-        for (text, words) in [
-            ("", "expected ID@HOST:PORT"),
-            ("1@h:1,1@h:2,3@h:3", "duplicate node id 1"),
-            ("-1@h:1", "expected ID@HOST:PORT"),
-            ("h:1", "expected ID@HOST:PORT"),
-            ("1@h", "expected ID@HOST:PORT"),
-            ("1@http://h:1", "expected ID@HOST:PORT"),
-            ("1@h:1,2@h:2,3@h:0", "cannot connect to port 0"),
-            ("1@h:1,2@h:2,3@h:2", "two nodes have the address h:2"),
-        ] {
-            assert!(peers(text).expect_err(text).contains(words), "{text}");
         }
     }
 }

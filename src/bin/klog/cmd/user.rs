@@ -13,13 +13,13 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde_json::json;
 
-use crate::advice::word;
 use crate::exit::Failure;
+use crate::exit::advice::word;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
-use crate::report::{Report, list_of, or_dash};
+use crate::output::report::{Report, list_of, or_dash};
+use crate::process::signals;
 use crate::session::Session;
-use crate::signals;
 
 const ITERATIONS: i32 = 4096;
 /// The variable with a new password.

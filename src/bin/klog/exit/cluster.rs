@@ -4,7 +4,7 @@ use klog::cluster::{ClusterError, DEFAULT_NAME, State};
 use klog::types::BrokerId;
 
 use super::{Failure, of_client};
-use crate::advice::{self, word};
+use crate::exit::advice::{self, word};
 
 /// The code of a node that did not start.
 pub const NOT_STARTED: &str = "node_not_started";

@@ -14,13 +14,12 @@ use klog::types::{BrokerId, TopicName};
 use serde_json::json;
 
 use crate::cmd::cluster::{interruptible, pick, program, runtime};
-use crate::cmd::place::{self, Ends};
 use crate::exit::cluster::failure;
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, text};
 use crate::output::Talk;
+use crate::process::signals::Stop;
 use crate::session::{self, Session};
-use crate::signals::Stop;
 
 const REPLICAS: usize = 3;
 /// Of the topic. What the cluster's defaults would delete would count as lost.
@@ -70,7 +69,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if rounds == 0 || rate == 0 {
         return Err(Failure::usage("--rounds and --rate must be at least 1").into());
     }
-    let typed = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::client_file::typed(matches).map(|_| "-F"));
+    let typed = session::typed_brokers(matches).map(|(_, flag)| flag).or(crate::session::client_file::typed(matches).map(|_| "-F"));
     if let Some(flag) = typed.or(text(matches, "profile").map(|_| "--profile")) {
         return Err(Failure::usage(format!("cannot use {flag}: only nodes of a local cluster can be killed"))
             .hint("select a local cluster with --name NAME")
@@ -251,8 +250,8 @@ impl Place {
 
     /// The numbers of all records in the log, in its order.
     fn read_back(&mut self) -> anyhow::Result<Vec<u64>> {
-        let tps = place::partitions_of(&self.session, self.topic.as_str(), None)?;
-        let ends = Ends::read(&self.session, &tps)?;
+        let tps = self.session.partitions(self.topic.as_str(), None)?;
+        let ends = self.session.watermarks(&tps)?;
         let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
         let positions: Vec<_> = tps.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
         self.session.wait(consumer.assign(&positions))?;

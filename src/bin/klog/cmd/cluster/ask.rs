@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, QuorumMember, TRANSACTIONS_TOPIC, Topics};
+use klog::toolkit::format::time::now_ms;
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::cmd::place::partitions_of;
 use crate::exit::cluster::no_controller;
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{parse_partitions, texts};
 use crate::output::Talk;
-use crate::report::{Report, list_of, or_dash};
+use crate::output::report::{Report, list_of, or_dash};
 use crate::session::Session;
-use crate::text::time::now_ms;
 
 /// How long a controller may take to be found: an election takes a second or two.
 const CONTROLLER_MAX: Duration = Duration::from_secs(8);
@@ -255,7 +254,7 @@ fn named(matches: &ArgMatches, session: &Session, report: &mut Report) -> anyhow
             Some((topic, list)) => (topic, Some(parse_partitions(list)?)),
             None => (word, None),
         };
-        match partitions_of(session, topic, wanted.as_ref()) {
+        match session.partitions(topic, wanted.as_ref()) {
             Ok(found) => tps.extend(found),
             Err(error) => report.fail(json!({ "topic": topic }), error),
         }

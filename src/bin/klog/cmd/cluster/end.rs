@@ -10,7 +10,7 @@ use super::status::word_of;
 use super::{failure, home, interruptible, runtime};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::report::{Report, list_of};
+use crate::output::report::{Report, list_of};
 
 /// Stops all nodes.
 pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

@@ -9,7 +9,7 @@ use super::{failure, home, node_id, node_ids, runtime};
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
-use crate::report::list_of;
+use crate::output::report::list_of;
 
 /// Cuts nodes off from all others.
 pub fn isolate(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::{failure, home, node_ids, runtime};
 use crate::flags::number;
 use crate::output::{Talk, is_abandoned};
-use crate::signals::Stop;
+use crate::process::signals::Stop;
 
 /// Between two looks for more.
 const LOOK_EVERY: Duration = Duration::from_millis(100);

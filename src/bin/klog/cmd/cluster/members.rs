@@ -11,8 +11,8 @@ use super::{failure, home, interruptible_by, node_id, program, runtime, unless_k
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
-use crate::report::{count_of, list_of};
-use crate::signals;
+use crate::output::report::{count_of, list_of};
+use crate::process::signals;
 
 /// Adds a node.
 pub fn add(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

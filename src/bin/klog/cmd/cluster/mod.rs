@@ -24,12 +24,11 @@ use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::exit::cluster::{NOT_STARTED, failure};
-use crate::exit::{Failure, Silent};
+use crate::exit::{Failure, Silent, advice};
 use crate::flags::{items, text, texts};
 use crate::output::Talk;
-use crate::session::usual_brokers;
-use crate::signals;
-use crate::{advice, client_file};
+use crate::process::signals;
+use crate::session::{client_file, usual_brokers};
 
 /// What the launcher works in.
 pub fn runtime() -> anyhow::Result<Runtime> {
@@ -182,6 +181,8 @@ pub async fn interruptible_by<T>(
     work: impl Future<Output = Result<T, ClusterError>>,
 ) -> anyhow::Result<T> {
     tokio::select! {
+        // Completed work is reported even if a signal is also pending.
+        biased;
         done = talk.waiting(what, work) => done.map_err(|error| failure(error).into()),
         end = ends.next() => Err(Silent(end.code()).into()),
     }

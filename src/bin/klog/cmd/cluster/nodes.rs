@@ -10,8 +10,8 @@ use serde_json::json;
 use super::{failure, home, interruptible, interruptible_by, node_ids, program, runtime, unless_kept};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::report::{Report, count_of, list_of};
-use crate::signals;
+use crate::output::report::{Report, count_of, list_of};
+use crate::process::signals;
 
 /// How long a rolling restart waits until no partition lacks a replica.
 const WHOLE_MAX: Duration = Duration::from_secs(120);

@@ -9,7 +9,7 @@ use klog::cluster::{self, Died, End, Ended, NODES_DEFAULT, Plan, ThrowAway};
 use super::{count, failure, interruptible_by, program, runtime, settings};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
-use crate::signals;
+use crate::process::signals;
 
 /// Runs the command and returns its exit code.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{failure, home, runtime};
 use crate::exit::cluster::way_to_controller;
 use crate::exit::{FAILED, Silent};
+use crate::output::report::{count_of, list_of, or_dash, size_of};
 use crate::output::{Talk, is_abandoned, next_picture};
-use crate::report::{count_of, list_of, or_dash, size_of};
 
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];

@@ -12,19 +12,18 @@ use klog::cluster::{
     Watch, numbered,
 };
 use klog::config::{self, ConfigError, Scope};
+use klog::toolkit::topic_config::lower_defaults;
 use serde_json::json;
 
 use super::run::{how, last_words};
 use super::{count, failure, interruptible_by, nodes, program, runtime, settings, status, tell_overruled, unless_kept};
-use crate::advice;
-use crate::cmd::settings::lower_defaults;
 use crate::cmd::topic::apply;
-use crate::exit::{Failure, Silent};
+use crate::exit::{Failure, Silent, advice};
 use crate::flags::{text, texts};
+use crate::output::report::list_of;
 use crate::output::{Talk, is_in_background};
-use crate::report::list_of;
+use crate::process::signals;
 use crate::session::usual_brokers;
-use crate::signals;
 
 /// Between two pictures of a cluster in the foreground.
 const SHOW_EVERY: Duration = Duration::from_secs(1);

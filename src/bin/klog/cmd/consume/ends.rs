@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Isolation, Position};
+use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::options::Options;
 use super::{first_edge, partitions};
-use crate::cmd::place::{self, Ends};
 use crate::output::Talk;
 use crate::session::Session;
-use crate::text::offsets::Edge;
 
 /// Where reading begins and ends.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub struct Plan {
     /// Those that the group took away before their end, and has not given back.
     unfinished: BTreeSet<TopicPartition>,
     /// Open ones that did not say where they start and end, which it takes to know where reading begins in them.
-    unplaced: BTreeMap<TopicPartition, Edge>,
+    unplaced: BTreeMap<TopicPartition, OffsetExpr>,
     /// Positions of a group that lie behind the end of their logs: nothing is reached there, for the consumer is about to go back.
     beyond: BTreeMap<TopicPartition, Offset>,
     /// Without a group all partitions are known from the start; in one, an assignment has to come first.
@@ -54,24 +54,24 @@ impl Plan {
         let config = &session.client.config().consumer;
         let from = first_edge(options.range, config.offset_reset, in_group);
         let isolation: Isolation = config.isolation;
-        let (mut unplaced, mut written) = (BTreeMap::new(), Ends::default());
+        let (mut unplaced, mut written) = (BTreeMap::new(), Watermarks::default());
         let ends = match (options.range.to, from) {
-            (None, Edge::Start | Edge::End | Edge::Time(_) | Edge::Stored) => None,
-            (Some(_), _) | (None, Edge::At(_) | Edge::AfterStart(_) | Edge::BeforeEnd(_)) => {
+            (None, OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_) | OffsetExpr::Stored) => None,
+            (Some(_), _) | (None, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)) => {
                 let mut ends;
                 if isolation == Isolation::ReadCommitted && (is_fixed(from) || options.range.to.is_some_and(is_fixed)) {
                     // First, so that it is ahead only by what open transactions hold back. Nobody waits for a leader twice.
-                    written = Ends::read(session, &tps)?;
-                    ends = Ends::read_as(session, &written.partitions().cloned().collect::<Vec<_>>(), isolation)?;
+                    written = session.watermarks(&tps)?;
+                    ends = session.watermarks_at(&written.partitions().cloned().collect::<Vec<_>>(), isolation)?;
                     ends.failed.append(&mut written.failed);
                 } else {
-                    ends = Ends::read_as(session, &tps, isolation)?;
+                    ends = session.watermarks_at(&tps, isolation)?;
                 }
                 match options.range.to {
                     // Whoever follows waits for them.
                     None if !in_group => unplaced.extend(ends.failed.drain(..).map(|(tp, _)| (tp, from))),
                     // The group may know a position, and the offset will do where it does not.
-                    None if matches!(from, Edge::At(_)) => ends.failed.clear(),
+                    None if matches!(from, OffsetExpr::At(_)) => ends.failed.clear(),
                     None | Some(_) => {}
                 }
                 // The members of a group share all partitions: there is no telling who would leave one out.
@@ -89,9 +89,11 @@ impl Plan {
             let last = written.of(tp).filter(|_| is_fixed(from)).map_or(Offset::ZERO, |(_, last)| last);
             let position = match (from, ends.as_ref().and_then(|ends| ends.of(tp)).map(|(start, end)| (start, end.max(last)))) {
                 _ if plan.unplaced.contains_key(tp) => None,
-                (Edge::At(_) | Edge::AfterStart(_) | Edge::BeforeEnd(_), Some((start, end))) => inside(from, start, end).map(Position::At),
+                (OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_), Some((start, end))) => {
+                    inside(from, start, end).map(Position::At)
+                }
                 // It is done before the consumer has found its place there, and a group has to know where reading began.
-                (Edge::Start | Edge::End | Edge::Time(_), Some((_, Offset::ZERO))) => Some(Position::At(Offset::ZERO)),
+                (OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_), Some((_, Offset::ZERO))) => Some(Position::At(Offset::ZERO)),
                 _ => simple(from),
             };
             let position = position.unwrap_or(Position::Earliest);
@@ -105,7 +107,7 @@ impl Plan {
             if let Some(to) = options.range.to {
                 plan.pin(session, options, from, to, &ends)?;
                 if is_fixed(to) && !plan.awaits_ends && ends.holds_back(&written) {
-                    ends.tell_held_back(place::resolve(session, to, &written)?, "read", talk);
+                    ends.warn_open_transactions(session.resolve_offsets(to, &written)?, "read", &talk);
                 }
             }
         }
@@ -123,18 +125,18 @@ impl Plan {
     }
 
     /// Pins the ends. An end beyond the last record is waited for, unless `-e` says not to.
-    fn pin(&mut self, session: &Session, options: &Options, from: Edge, to: Edge, ends: &Ends) -> anyhow::Result<()> {
-        let mut pinned: BTreeMap<TopicPartition, Offset> = place::resolve(session, to, ends)?.into_iter().collect();
-        if let Edge::At(_) = to
+    fn pin(&mut self, session: &Session, options: &Options, from: OffsetExpr, to: OffsetExpr, ends: &Watermarks) -> anyhow::Result<()> {
+        let mut pinned: BTreeMap<TopicPartition, Offset> = session.resolve_offsets(to, ends)?.into_iter().collect();
+        if let OffsetExpr::At(_) = to
             && !options.exit
         {
-            let exact = |tp: &TopicPartition| ends.of(tp).and_then(|(start, end)| place::within(to, start, end));
+            let exact = |tp: &TopicPartition| ends.of(tp).and_then(|(start, end)| offsets::resolve_within(to, start, end));
             pinned = ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect();
             self.awaits_ends = true;
         }
         if self.known {
             // Partitions with nothing in the range are not read at all.
-            let begin: BTreeMap<TopicPartition, Offset> = place::resolve(session, from, ends)?.into_iter().collect();
+            let begin: BTreeMap<TopicPartition, Offset> = session.resolve_offsets(from, ends)?.into_iter().collect();
             let mut total = 0;
             for (tp, end) in &pinned {
                 let start = begin.get(tp).copied().unwrap_or_default();
@@ -303,32 +305,34 @@ impl Plan {
 }
 
 /// Whether a place does not depend on where a reader sees the log end. It may lie behind a transaction that is open.
-fn is_fixed(edge: Edge) -> bool {
-    matches!(edge, Edge::At(_) | Edge::AfterStart(_) | Edge::Time(_))
+fn is_fixed(edge: OffsetExpr) -> bool {
+    matches!(edge, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::Time(_))
 }
 
 /// An offset that the partition has, or its end. Others would be read from wherever `auto.offset.reset` says.
-fn inside(edge: Edge, start: Offset, end: Offset) -> Option<Offset> {
-    place::within(edge, start, end).map(|offset| offset.clamp(start, end))
+fn inside(edge: OffsetExpr, start: Offset, end: Offset) -> Option<Offset> {
+    offsets::resolve_within(edge, start, end).map(|offset| offset.clamp(start, end))
 }
 
-fn simple(edge: Edge) -> Option<Position> {
+fn simple(edge: OffsetExpr) -> Option<Position> {
     match edge {
-        Edge::Start => Some(Position::Earliest),
-        Edge::End => Some(Position::Latest),
-        Edge::At(offset) => i64::try_from(offset).ok().and_then(Offset::new).map(Position::At),
-        Edge::Time(ms) => Some(Position::AtTime(WallMs(ms))),
-        Edge::Stored => Some(Position::Committed),
-        Edge::AfterStart(_) | Edge::BeforeEnd(_) => None,
+        OffsetExpr::Start => Some(Position::Earliest),
+        OffsetExpr::End => Some(Position::Latest),
+        OffsetExpr::At(offset) => i64::try_from(offset).ok().and_then(Offset::new).map(Position::At),
+        OffsetExpr::Time(ms) => Some(Position::AtTime(WallMs(ms))),
+        OffsetExpr::Stored => Some(Position::Committed),
+        OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_) => None,
     }
 }
 
 /// All records of a partition that was added after the start came after it.
-fn otherwise(from: Edge) -> Position {
+fn otherwise(from: OffsetExpr) -> Position {
     match from {
-        Edge::Time(ms) => Position::AtTime(WallMs(ms)),
-        Edge::Stored => Position::Committed,
-        Edge::Start | Edge::End | Edge::At(_) | Edge::AfterStart(_) | Edge::BeforeEnd(_) => Position::Earliest,
+        OffsetExpr::Time(ms) => Position::AtTime(WallMs(ms)),
+        OffsetExpr::Stored => Position::Committed,
+        OffsetExpr::Start | OffsetExpr::End | OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_) => {
+            Position::Earliest
+        }
     }
 }
 
@@ -364,7 +368,9 @@ mod tests {
 
     #[test]
     fn a_partition_that_was_silent_is_read_from_where_it_was_to_be() {
-        for (edge, expected) in [(Edge::BeforeEnd(3), 17), (Edge::BeforeEnd(30), 10), (Edge::AfterStart(3), 13), (Edge::At(99), 20)] {
+        for (edge, expected) in
+            [(OffsetExpr::BeforeEnd(3), 17), (OffsetExpr::BeforeEnd(30), 10), (OffsetExpr::AfterStart(3), 13), (OffsetExpr::At(99), 20)]
+        {
             let mut plan = Plan { unplaced: BTreeMap::from([(tp(0), edge)]), ..Plan::default() };
             assert_eq!(plan.place(&tp(0), offset(10), offset(20)), Some(offset(expected)), "{edge:?}");
             assert_eq!(plan.unplaced().count(), 0);

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use klog::client::{ConsumerRecord, Fetched};
+use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::types::{Offset, TopicPartition};
 
 use super::printer::{facts, marks_of};
-use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
 /// What all partitions that are merged share. One that has more than its part waiting is not read on.
 const HELD_BYTES_MAX: usize = 32 << 20;
@@ -28,11 +28,11 @@ const BEHIND_WAIT_MAX: Duration = Duration::from_secs(5);
 pub struct Held {
     pub offset: Offset,
     pub timestamp: i64,
-    batch: BatchFacts,
+    batch: BatchMetadata,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    marks: Marks,
+    marks: LogOffsets,
 }
 
 impl Held {
@@ -52,14 +52,14 @@ impl Held {
     /// One without key, value or headers.
     #[cfg(test)]
     pub fn bare(offset: i64, timestamp: i64) -> Held {
-        let (offset, batch, marks) = (super::sample::offset(offset), BatchFacts::default(), Marks::default());
+        let (offset, batch, marks) = (super::sample::offset(offset), BatchMetadata::default(), LogOffsets::default());
         Held { offset, timestamp, batch, key: None, value: None, headers: Vec::new(), marks }
     }
 
     /// Lends it as it is shown.
-    pub fn see<T>(&self, tp: &TopicPartition, see: impl FnOnce(&Row<'_>) -> T) -> T {
-        let headers: Vec<RowHeader<'_>> = self.headers.iter().map(|(name, value)| RowHeader { name, value: value.as_deref() }).collect();
-        see(&Row {
+    pub fn see<T>(&self, tp: &TopicPartition, see: impl FnOnce(&RecordView<'_>) -> T) -> T {
+        let headers: Vec<HeaderView<'_>> = self.headers.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() }).collect();
+        see(&RecordView {
             topic: tp.topic.as_str(),
             partition: tp.partition.get(),
             offset: self.offset.get(),

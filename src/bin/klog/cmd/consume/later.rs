@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::client::{Client, ClientError, Cluster, OffsetSpec, Position, TopicInfo, Topics};
+use klog::toolkit::offsets::BEST_EFFORT_TIMEOUT;
 use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use regex::Regex;
 use tokio::task::JoinHandle;
 
 use super::ends::Plan;
 use super::{Reading, TOLD_AFTER};
-use crate::cmd::place::ASIDE_MAX;
 
 /// After so many looks without it a partition that a pattern had found is forgotten: a minute, unless `metadata.max.age.ms` is set. One that
 /// was only out of sight for less goes on where it was.
@@ -156,7 +156,7 @@ impl Reading<'_> {
         }
         let client = self.consumer.client();
         let asked: Vec<(TopicPartition, OffsetSpec)> = starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-        let answer = client.admin().within(ASIDE_MAX).list_offsets(&asked, client.config().consumer.isolation).await;
+        let answer = client.admin().within(BEST_EFFORT_TIMEOUT).list_offsets(&asked, client.config().consumer.isolation).await;
         let mut ends: BTreeMap<_, _> = answer.into_iter().flatten().collect();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {

@@ -11,7 +11,7 @@ use regex::Regex;
 use super::ends::Plan;
 use super::options::Options;
 use super::{POLL, Reading, TOLD_AFTER};
-use crate::advice::word;
+use crate::exit::advice::word;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 

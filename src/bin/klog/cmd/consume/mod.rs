@@ -19,17 +19,18 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Topics, try_together};
+use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
+use klog::toolkit::format::time::now_ms;
+use klog::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 
-use crate::cmd::{place, topic};
+use crate::cmd::topic;
 use crate::exit::{self, FAILED, Failure, Silent};
 use crate::flags::patterns;
+use crate::output::report::count_of;
 use crate::output::{self, Talk, Unit};
-use crate::report::count_of;
-use crate::session::{self, LEADERLESS_MAX, Own, Session};
-use crate::signals::Stop;
-use crate::text::offsets::{Edge, Range};
-use crate::text::time::now_ms;
+use crate::process::signals::Stop;
+use crate::session::{self, Own, Session};
 use commits::Commits;
 use ends::Plan;
 use handed::{Handed, Until};
@@ -54,7 +55,7 @@ const WAITS_FOR_ANOTHER: &str = "the rebalance may be waiting for a dead member 
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let options = Options::read(matches, talk.json)?;
     // Who says where reading begins, or where it ends without a group, does not mean the end where records are gone or nothing is said.
-    let is_placed = options.range.from.is_some_and(|from| from != Edge::Stored)
+    let is_placed = options.range.from.is_some_and(|from| from != OffsetExpr::Stored)
         || options.group.is_none() && (options.exit || options.range.to.is_some() || options.tail.is_some());
     let needs: Vec<_> = [AT_ONCE].into_iter().chain(is_placed.then_some(("auto.offset.reset", "earliest"))).collect();
     let mut target = session::config_with(matches, talk, Own { defaults: DEFAULTS, needs: &needs })?;
@@ -88,7 +89,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         in_group: options.group.is_some(),
         ours: BTreeSet::new(),
         first_ends: BTreeMap::new(),
-        unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != Edge::Stored)),
+        unheeded: options.group.clone().filter(|_| options.range.from.is_some_and(|edge| edge != OffsetExpr::Stored)),
         commits: Commits::new(&session.client.config().consumer, talk),
         told_remade: BTreeMap::new(),
         later: None,
@@ -148,7 +149,8 @@ fn topics(session: &Session, options: &Options, wanted: &Wanted, talk: Talk) -> 
 /// What is read of these topics. A topic that is named has to have the partitions that are; of those that fit a pattern, one has to.
 fn partitions(session: &Session, options: &Options, topics: &[TopicName]) -> anyhow::Result<Vec<TopicPartition>> {
     let named = options.partitions.as_ref().filter(|_| !options.regex);
-    let mut tps = session.wait(try_together(topics.iter().map(|topic| place::ask_partitions(session, topic.as_str(), named))))?.concat();
+    let mut tps =
+        session.wait(try_together(topics.iter().map(|topic| offsets::list_partitions(&session.client, topic.as_str(), named))))?.concat();
     if let Some(wanted) = &options.partitions {
         tps.retain(|tp| wanted.contains(&tp.partition.get()));
         if tps.is_empty() {
@@ -222,7 +224,7 @@ impl Reading<'_> {
             plan.unplaced().for_each(|tp| self.consumer.pause(tp));
         }
         // Whoever follows waits for as long as it takes.
-        self.consumer.give_up_after(plan.has_end().then_some(LEADERLESS_MAX));
+        self.consumer.give_up_after(plan.has_end().then_some(NO_LEADER_TIMEOUT));
         let mut progress = self.talk.progress("consumed", plan.total(), Unit::Records);
         if !plan.has_end() || !output::is_out_of_sight() {
             progress.clear();
@@ -248,7 +250,7 @@ impl Reading<'_> {
                 None => {
                     let began = Instant::now();
                     if idle {
-                        plan.cut(place::cut_ends(self.talk, &self.consumer, plan.ends_seen()).await);
+                        plan.cut(offsets::truncated_ends(&self.talk, &self.consumer, plan.ends_seen()).await);
                     }
                     full = self.idle(options.count, plan, idle)?;
                     // The time that a slow reader takes is no silence of the brokers.
@@ -341,7 +343,7 @@ impl Reading<'_> {
                 self.consumer.pause(fetched.tp());
                 return Ok(false);
             }
-            place::tell_jump(self.talk, fetched, plan.end(fetched.tp()));
+            offsets::warn_discontinuity(&self.talk, fetched, plan.end(fetched.tp()));
             if let Some(rewound) = fetched.rewound() {
                 self.out.rewind(fetched.tp(), rewound.start);
                 // The offset that the group has may be reached again, under another epoch.
@@ -485,15 +487,15 @@ impl Reading<'_> {
 }
 
 /// Where reading begins unless `-o` says it: as `auto.offset.reset` does.
-fn first_edge(range: Range, reset: OffsetReset, in_group: bool) -> Edge {
+fn first_edge(range: OffsetRange, reset: OffsetReset, in_group: bool) -> OffsetExpr {
     match (range.from, reset) {
-        (Some(edge), _) if edge != Edge::Stored => edge,
-        (_, OffsetReset::Earliest) => Edge::Start,
-        (_, OffsetReset::Latest) => Edge::End,
-        (_, OffsetReset::ByDuration(age)) => Edge::Time(now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))),
+        (Some(edge), _) if edge != OffsetExpr::Stored => edge,
+        (_, OffsetReset::Earliest) => OffsetExpr::Start,
+        (_, OffsetReset::Latest) => OffsetExpr::End,
+        (_, OffsetReset::ByDuration(age)) => OffsetExpr::Time(now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))),
         // Only a group has positions that can be missing.
-        (_, OffsetReset::None) if in_group => Edge::Stored,
-        (_, OffsetReset::None) => Edge::Start,
+        (_, OffsetReset::None) if in_group => OffsetExpr::Stored,
+        (_, OffsetReset::None) => OffsetExpr::Start,
     }
 }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
+use klog::toolkit::format::escape::unescape;
+use klog::toolkit::format::filter::RecordFilter;
+use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::time::now_ms;
 
 use crate::exit::Failure;
 use crate::flags::{duration, names, number, partitions, text, texts};
-use crate::text::escape::unescape;
-use crate::text::format::Format;
-use crate::text::grep::Grep;
-use crate::text::offsets::{Edge, Range, parse_range};
-use crate::text::time::now_ms;
 
 /// All of it.
 #[derive(Debug)]
@@ -21,12 +21,12 @@ pub struct Options {
     pub regex: bool,
     pub partitions: Option<BTreeSet<i32>>,
     pub group: Option<String>,
-    pub range: Range,
+    pub range: OffsetRange,
     /// `-e`: what is not there when reading begins is not waited for.
     pub exit: bool,
     pub count: Option<u64>,
     pub look: Look,
-    pub grep: Vec<Grep>,
+    pub grep: Vec<RecordFilter>,
     pub timeout: Option<Duration>,
     /// The last so many of all partitions together.
     pub tail: Option<usize>,
@@ -46,7 +46,7 @@ pub enum Look {
     /// Value and delimiter, with the key before it where it is asked for.
     Plain { key: Option<Vec<u8>>, end: Vec<u8>, null: &'static [u8] },
     /// Through a format.
-    Format(Box<Format>),
+    Format(Box<OutputFormat>),
     /// As JSON lines.
     Json { value_is_json: bool },
 }
@@ -66,12 +66,12 @@ impl Options {
         let group = text(matches, "group").map(str::to_owned);
         let mut range = match text(matches, "offset") {
             Some(given) => parse_range(given, now_ms())?,
-            None => Range { from: None, to: None },
+            None => OffsetRange { from: None, to: None },
         };
-        if group.is_none() && range.from == Some(Edge::Stored) {
+        if group.is_none() && range.from == Some(OffsetExpr::Stored) {
             return Err(Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP").into());
         }
-        if let Some(Edge::Time(to)) = range.to
+        if let Some(OffsetExpr::Time(to)) = range.to
             && now_ms() < to
             && !matches.get_flag("exit")
         {
@@ -80,7 +80,7 @@ impl Options {
                 .into());
         }
         if matches.get_flag("exit") && range.to.is_none() {
-            range.to = Some(Edge::End);
+            range.to = Some(OffsetExpr::End);
         }
         let partitions = partitions(matches, "partitions")?;
         if group.is_some() && partitions.is_some() {
@@ -102,7 +102,7 @@ impl Options {
             exit: matches.get_flag("exit"),
             count,
             look: look(matches, json)?,
-            grep: texts(matches, "grep").into_iter().map(Grep::parse).collect::<Result<_, _>>()?,
+            grep: texts(matches, "grep").into_iter().map(RecordFilter::parse).collect::<Result<_, _>>()?,
             timeout: duration(matches, "timeout")?,
             tail: tail(matches)?,
             by_time: text(matches, "order") == Some("time"),
@@ -150,7 +150,7 @@ fn look(matches: &ArgMatches, json: bool) -> Result<Look, Failure> {
         return Ok(Look::Json { value_is_json });
     }
     if let Some(format) = text(matches, "format") {
-        return Ok(Look::Format(Box::new(Format::parse(format, null)?)));
+        return Ok(Look::Format(Box::new(OutputFormat::parse(format, null)?)));
     }
     let key = text(matches, "key-delimiter").map(unescape).transpose()?;
     let end = text(matches, "delimiter").map(unescape).transpose()?.unwrap_or_else(|| b"\n".to_vec());

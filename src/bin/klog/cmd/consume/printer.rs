@@ -1,20 +1,20 @@
 //! Records become bytes.
 
 use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC, TimestampType};
+use klog::toolkit::format::filter::RecordFilter;
+use klog::toolkit::format::internal::DecodedRecord;
+use klog::toolkit::format::jsonl::{self, Embed};
+use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::types::{Offset, TopicPartition};
 
 use super::options::{Look, Options};
 use crate::exit::Failure;
-use crate::text::grep::Grep;
-use crate::text::internal::Readable;
-use crate::text::jsonl::{self, Embed};
-use crate::text::offsets::Edge;
-use crate::text::row::{BatchFacts, Marks, Row, RowHeader};
 
 /// Writes records as the flags say.
 pub struct Printer<'a> {
     look: &'a Look,
-    grep: &'a [Grep],
+    grep: &'a [RecordFilter],
     /// What brokers keep for themselves is shown as it is stored.
     raw: bool,
     /// Where a range of offsets begins. Reading begins before, in a partition that does not reach so far yet.
@@ -28,7 +28,7 @@ pub struct Printer<'a> {
 impl<'a> Printer<'a> {
     pub fn new(options: &'a Options) -> Printer<'a> {
         let first = match (options.range.from, options.range.to, &options.group) {
-            (Some(Edge::At(first)), Some(_), None) => first,
+            (Some(OffsetExpr::At(first)), Some(_), None) => first,
             _ => 0,
         };
         Printer { look: &options.look, grep: &options.grep, raw: options.raw, first, printed: 0, refused: None }
@@ -50,12 +50,12 @@ impl<'a> Printer<'a> {
 
     /// Whether no condition leaves the record out.
     pub fn keeps(&mut self, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        let fits = |printer: &mut Printer<'_>, row: &Row<'_>| printer.shown(row, |printer, row, _| printer.fits(row));
+        let fits = |printer: &mut Printer<'_>, row: &RecordView<'_>| printer.shown(row, |printer, row, _| printer.fits(row));
         self.first <= record.offset.get().unsigned_abs() && (self.grep.is_empty() || self.see(from, record, fits))
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
-    pub fn print_row(&mut self, out: &mut Vec<u8>, row: &Row<'_>) -> bool {
+    pub fn print_row(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>) -> bool {
         let written = self.shown(row, |printer, row, readable| printer.fits(row).then(|| printer.write(out, row, readable)));
         match written {
             None => return false,
@@ -65,11 +65,11 @@ impl<'a> Printer<'a> {
         true
     }
 
-    fn fits(&self, row: &Row<'_>) -> bool {
-        self.grep.iter().all(|grep| grep.keeps(row))
+    fn fits(&self, row: &RecordView<'_>) -> bool {
+        self.grep.iter().all(|grep| grep.matches(row))
     }
 
-    fn write(&self, out: &mut Vec<u8>, row: &Row<'_>, readable: Option<&Readable>) -> Result<(), Failure> {
+    fn write(&self, out: &mut Vec<u8>, row: &RecordView<'_>, readable: Option<&DecodedRecord>) -> Result<(), Failure> {
         match (self.look, readable) {
             (Look::Plain { end, .. }, Some(readable)) => {
                 out.extend_from_slice(readable.line().as_bytes());
@@ -85,13 +85,13 @@ impl<'a> Printer<'a> {
     }
 
     /// Lends the record as it is shown: what brokers write for themselves is readable.
-    fn shown<T>(&self, row: &Row<'_>, see: impl FnOnce(&Printer<'_>, &Row<'_>, Option<&Readable>) -> T) -> T {
-        let row = Row { index: self.printed, ..*row };
+    fn shown<T>(&self, row: &RecordView<'_>, see: impl FnOnce(&Printer<'_>, &RecordView<'_>, Option<&DecodedRecord>) -> T) -> T {
+        let row = RecordView { index: self.printed, ..*row };
         let internal = !self.raw && (row.batch.control || is_internal(row.topic));
-        match if internal { Readable::of(&row) } else { None } {
+        match if internal { DecodedRecord::of(&row) } else { None } {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
-                see(self, &Row { key: Some(readable.key.as_bytes()), value, ..row }, Some(&readable))
+                see(self, &RecordView { key: Some(readable.key.as_bytes()), value, ..row }, Some(&readable))
             }
             None => see(self, &row, None),
         }
@@ -101,9 +101,9 @@ impl<'a> Printer<'a> {
         !self.raw && (control || is_internal(tp.topic.as_str()))
     }
 
-    fn see<T>(&mut self, from: &Fetched, record: &ConsumerRecord<'_>, see: impl FnOnce(&mut Self, &Row<'_>) -> T) -> T {
-        let headers: Vec<RowHeader<'_>> = record.headers.map(|header| RowHeader { name: header.key, value: header.value }).collect();
-        let row = Row {
+    fn see<T>(&mut self, from: &Fetched, record: &ConsumerRecord<'_>, see: impl FnOnce(&mut Self, &RecordView<'_>) -> T) -> T {
+        let headers: Vec<HeaderView<'_>> = record.headers.map(|header| HeaderView { name: header.key, value: header.value }).collect();
+        let row = RecordView {
             topic: from.tp().topic.as_str(),
             partition: from.tp().partition.get(),
             offset: record.offset.get(),
@@ -138,9 +138,9 @@ fn plain(out: &mut Vec<u8>, key: Option<&[u8]>, value: Option<&[u8]>, delimiter:
 }
 
 /// What its batch says about it.
-pub fn facts(record: &ConsumerRecord<'_>) -> BatchFacts {
+pub fn facts(record: &ConsumerRecord<'_>) -> BatchMetadata {
     let batch = record.batch;
-    BatchFacts {
+    BatchMetadata {
         log_append_time: batch.timestamp_type == TimestampType::LogAppendTime,
         leader_epoch: batch.leader_epoch.map_or(-1, |epoch| epoch.get()),
         producer_id: batch.producer.map_or(-1, |(id, _)| id.get()),
@@ -152,8 +152,8 @@ pub fn facts(record: &ConsumerRecord<'_>) -> BatchFacts {
 }
 
 /// What its partition looked like when it was fetched.
-pub fn marks_of(from: &Fetched) -> Marks {
+pub fn marks_of(from: &Fetched) -> LogOffsets {
     let marks = from.marks();
     let at = |offset: Option<Offset>| offset.map_or(-1, |offset| offset.get());
-    Marks { log_start: at(marks.log_start), last_stable: at(marks.last_stable), high_watermark: at(marks.high_watermark) }
+    LogOffsets { log_start: at(marks.log_start), last_stable: at(marks.last_stable), high_watermark: at(marks.high_watermark) }
 }

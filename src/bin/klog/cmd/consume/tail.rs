@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::client::{ClientError, Cluster, Event, Isolation};
+use klog::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
 use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
 
 use super::ends::Plan;
@@ -14,9 +15,8 @@ use super::handed::Until;
 use super::held::Held;
 use super::options::Options;
 use super::{POLL, Reading, Stopped, partitions};
-use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
-use crate::session::{LEADERLESS_MAX, Session};
+use crate::session::Session;
 
 /// So many records are read at first, of all partitions together, if not twice what is asked for. Where there are few partitions each gives N
 /// then, whatever the clocks of its producers said; of thousands that would be gigabytes.
@@ -57,7 +57,7 @@ impl Windows {
     pub fn new(session: &Session, options: &Options, topics: &[TopicName], count: usize) -> anyhow::Result<Windows> {
         let isolation: Isolation = session.client.config().consumer.isolation;
         let tps = partitions(session, options, topics)?;
-        let ends = Ends::read_as(session, &tps, isolation)?.whole()?;
+        let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
         let window = |tp: &TopicPartition| {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), Window::new(log_start, end)))
@@ -137,7 +137,7 @@ impl Windows {
 impl Reading<'_> {
     /// Prints the last records. Gives where to read on, if there is more to do.
     pub async fn tail(&mut self, mut windows: Windows, options: &Options) -> anyhow::Result<Option<Plan>> {
-        self.consumer.give_up_after(Some(LEADERLESS_MAX));
+        self.consumer.give_up_after(Some(NO_LEADER_TIMEOUT));
         loop {
             let asked = windows.next();
             if asked.is_empty() {
@@ -152,7 +152,7 @@ impl Reading<'_> {
                     () = self.stop.wait() => return Err(Stopped.into()),
                 };
                 let cut = match &event {
-                    None => place::cut_ends(self.talk, &self.consumer, open.iter().map(|(tp, end)| (tp, *end))).await,
+                    None => offsets::truncated_ends(&self.talk, &self.consumer, open.iter().map(|(tp, end)| (tp, *end))).await,
                     Some(Event::Records(fetched)) => {
                         Vec::from_iter(fetched.rewound().and(fetched.end()).map(|end| (fetched.tp().clone(), end)))
                     }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::client::GroupMember;
+use klog::toolkit::lag::LagSnapshot;
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{Described, Lags, described, find};
+use super::{Described, described, fetch_lags, find, tell_uncounted};
 use crate::exit;
+use crate::output::report::{Report, or_dash};
 use crate::output::{self, Talk, is_abandoned};
-use crate::report::{Report, or_dash};
 use crate::session::Session;
 
 const WATCH_EVERY: Duration = Duration::from_secs(2);
@@ -50,10 +51,10 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
         }
     }
     let tps: BTreeSet<TopicPartition> = found.iter().flat_map(Described::partitions).collect();
-    let lags = Lags::read(session, &tps, talk)?;
+    let lags = fetch_lags(session, &tps, talk)?;
     for group in &found {
         add(&mut report, group, &lags, talk.json);
-        lags.tell_uncounted(group, talk);
+        tell_uncounted(&lags, group, talk);
     }
     for (name, error) in failed {
         report.fail(json!({ "group": name }), error);
@@ -68,7 +69,7 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
     outcome
 }
 
-fn add(report: &mut Report, group: &Described, lags: &Lags, json: bool) {
+fn add(report: &mut Report, group: &Described, lags: &LagSnapshot, json: bool) {
     let owners: BTreeMap<&TopicPartition, &GroupMember> =
         group.info.members.iter().flat_map(|member| member.assigned.iter().map(move |tp| (tp, member))).collect();
     let mut objects = Vec::new();

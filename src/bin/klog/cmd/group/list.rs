@@ -6,9 +6,9 @@ use clap::ArgMatches;
 use klog::types::TopicPartition;
 use serde_json::json;
 
-use super::{Described, Lags, are_typed, described, find};
+use super::{Described, are_typed, described, fetch_lags, find, tell_uncounted};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
 
 /// Lists groups.
@@ -26,8 +26,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let described = described(&session, matches, &groups)?;
     let shown = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
     let tps: BTreeSet<TopicPartition> = shown.clone().flat_map(Described::partitions).collect();
-    let lags = Lags::read(&session, &tps, talk)?;
-    shown.for_each(|group| lags.tell_uncounted(group, talk));
+    let lags = fetch_lags(&session, &tps, talk)?;
+    shown.for_each(|group| tell_uncounted(&lags, group, talk));
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
     let mut report = Report::new(talk, "groups", if names_only { &headers[..1] } else { headers });
     for (name, group) in described {

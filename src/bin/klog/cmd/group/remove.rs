@@ -6,11 +6,11 @@ use klog::types::{TopicName, TopicPartition};
 use serde_json::json;
 
 use super::{DEAD, find, unknown};
-use crate::advice::word;
 use crate::exit::Failure;
+use crate::exit::advice::word;
 use crate::flags::{names, text};
 use crate::output::Talk;
-use crate::report::{Report, count_of};
+use crate::output::report::{Report, count_of};
 use crate::session::Session;
 
 /// Deletes groups.

@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{CommittedOffset, try_together};
+use klog::toolkit::copy::checkpoint::{self, CHECKPOINT_RETENTION, CheckpointOwner};
+use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
+use klog::toolkit::format::offsets_csv::{self, GroupOffsets};
+use klog::toolkit::format::time::now_ms;
+use klog::toolkit::offsets;
 use klog::types::{Offset, RecordCount, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::note::{self, Keeper, NOTES_KEPT_FOR};
 use crate::exit::Failure;
 use crate::flags::{parse_partitions, text, texts};
 use crate::output::Talk;
-use crate::report::{Report, count_of, list_of, or_dash};
+use crate::output::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;
-use crate::text::offsets::{Edge, parse_edge};
-use crate::text::positions::{self, Positions};
-use crate::text::time::now_ms;
 
 /// Where to.
 #[derive(Debug, PartialEq)]
 enum Target {
-    Edge(Edge),
+    Offset(OffsetExpr),
     /// Where it is, moved into what there is.
     Current,
     /// So many records further, or back.
@@ -50,7 +50,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             Target::Current | Target::Shift(_) if !of_topics.is_empty() => {
                 nothing(format!("group '{group}' has no committed offsets{of_topics}")).hint("use --to earliest, latest, N or @TIME")
             }
-            Target::Edge(_) | Target::Current | Target::Shift(_) => {
+            Target::Offset(_) | Target::Current | Target::Shift(_) => {
                 nothing(format!("group '{group}' has no committed offsets to reset")).hint("select topics with -t TOPIC")
             }
         }
@@ -60,7 +60,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topics: BTreeSet<&str> = plan.keys().map(|tp| tp.topic.as_str()).collect();
     let beside = committed.keys().filter(|tp| scope.is_none() && topics.contains(tp.topic.as_str()));
     let left_out: Vec<&TopicPartition> = scope.iter().flatten().chain(beside).filter(|tp| !plan.contains_key(tp)).collect();
-    if !left_out.is_empty() && !matches!(target, Target::Edge(_)) {
+    if !left_out.is_empty() && !matches!(target, Target::Offset(_)) {
         talk.warn(format!("skipping partitions with no offset to reset to: {}", list_of(left_out)));
     }
     let dry = talk.dry;
@@ -94,21 +94,23 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let taken = match &target {
         Target::Current => committed.clone(),
         Target::Group(other) => session.wait(session.client.admin().group_offsets(other, None))?,
-        Target::Edge(_) | Target::Shift(_) | Target::File(_) => BTreeMap::new(),
+        Target::Offset(_) | Target::Shift(_) | Target::File(_) => BTreeMap::new(),
     };
     let position = |tp, to| {
         let position = taken.get(tp).filter(|at| at.offset == to).cloned().unwrap_or_else(|| CommittedOffset::at(to));
         // A mirror's epoch is part of its note.
-        let stays = |was: &&CommittedOffset| **was == position && Keeper::of(&was.metadata) == Some(Keeper::Mirror);
-        let note = committed.get(tp).filter(|was| !stays(was)).and_then(|was| note::moved(&was.metadata));
+        let stays = |was: &&CommittedOffset| **was == position && CheckpointOwner::of(&was.metadata) == Some(CheckpointOwner::Mirror);
+        let note = committed.get(tp).filter(|was| !stays(was)).and_then(|was| checkpoint::metadata_after_reset(&was.metadata));
         CommittedOffset { metadata: note.unwrap_or(position.metadata), ..position }
     };
     let mut offsets: Vec<(TopicPartition, CommittedOffset)> = plan.iter().map(|(tp, to)| (tp.clone(), position(tp, *to))).collect();
     // Each position expires by its own age. A copy that finds some of its own would take the other partitions for new ones.
-    let of_a_copy = committed.iter().filter(|(tp, at)| !plan.contains_key(tp) && Keeper::of(&at.metadata) == Some(Keeper::Copy));
+    let of_a_copy =
+        committed.iter().filter(|(tp, at)| !plan.contains_key(tp) && CheckpointOwner::of(&at.metadata) == Some(CheckpointOwner::Copy));
     offsets.extend(of_a_copy.map(|(tp, at)| (tp.clone(), at.clone())));
-    let kept_for = offsets.iter().any(|(_, at)| Keeper::of(&at.metadata) == Some(Keeper::Mirror)).then_some(NOTES_KEPT_FOR);
-    if committed.values().any(|at| Keeper::of(&at.metadata).is_some()) {
+    let kept_for =
+        offsets.iter().any(|(_, at)| CheckpointOwner::of(&at.metadata) == Some(CheckpointOwner::Mirror)).then_some(CHECKPOINT_RETENTION);
+    if committed.values().any(|at| CheckpointOwner::of(&at.metadata).is_some()) {
         talk.note(format!(
             "group '{group}' holds the offsets of a mirror or topic copy; a running one is not a group member and will \
              overwrite this reset"
@@ -138,11 +140,11 @@ fn target(text: &str, now_ms: i64) -> Result<Target, Failure> {
         Failure::usage(format!("invalid offset '{text}' for --to"))
             .hint("use earliest, latest, current, N, +N, -N, @TIME (such as @2026-12-01), file:FILE or group:OTHER")
     };
-    match parse_edge(text, now_ms).map_err(|_| refused())?.unless_ahead(now_ms)? {
-        Edge::Stored => Err(refused()),
-        Edge::AfterStart(count) => Ok(Target::Shift(i64::try_from(count).map_err(|_| refused())?)),
-        Edge::BeforeEnd(count) => Ok(Target::Shift(-i64::try_from(count).map_err(|_| refused())?)),
-        edge @ (Edge::Start | Edge::End | Edge::At(_) | Edge::Time(_)) => Ok(Target::Edge(edge)),
+    match parse_offset(text, now_ms).map_err(|_| refused())?.reject_far_future(now_ms)? {
+        OffsetExpr::Stored => Err(refused()),
+        OffsetExpr::AfterStart(count) => Ok(Target::Shift(i64::try_from(count).map_err(|_| refused())?)),
+        OffsetExpr::BeforeEnd(count) => Ok(Target::Shift(-i64::try_from(count).map_err(|_| refused())?)),
+        edge @ (OffsetExpr::Start | OffsetExpr::End | OffsetExpr::At(_) | OffsetExpr::Time(_)) => Ok(Target::Offset(edge)),
     }
 }
 
@@ -179,11 +181,15 @@ fn scope(
         return Ok(match target {
             Target::File(_) | Target::Group(_) => None,
             // Not of a mirror, which would pass over records of a new partition, nor of a copy, which goes by its own notes alone.
-            Target::Edge(_) if committed.values().all(|at| Keeper::of(&at.metadata).is_none()) => {
+            Target::Offset(_) if committed.values().all(|at| CheckpointOwner::of(&at.metadata).is_none()) => {
                 let topics = BTreeSet::from_iter(committed.keys().map(|tp| tp.topic.as_str()));
-                Some(session.wait(try_together(topics.into_iter().map(|topic| place::ask_partitions(session, topic, None))))?.concat())
+                Some(
+                    session
+                        .wait(try_together(topics.into_iter().map(|topic| offsets::list_partitions(&session.client, topic, None))))?
+                        .concat(),
+                )
             }
-            Target::Edge(_) | Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
+            Target::Offset(_) | Target::Current | Target::Shift(_) => Some(committed.keys().cloned().collect()),
         });
     }
     let mut tps = Vec::new();
@@ -192,7 +198,7 @@ fn scope(
             Some((topic, list)) => (topic, Some(parse_partitions(list)?)),
             None => (*given, None),
         };
-        tps.extend(place::partitions_of(session, topic, partitions.as_ref())?);
+        tps.extend(session.partitions(topic, partitions.as_ref())?);
     }
     Ok(Some(tps))
 }
@@ -204,14 +210,14 @@ fn plan(
     (scope, is_typed): (Option<&Vec<TopicPartition>>, bool),
     committed: &BTreeMap<TopicPartition, CommittedOffset>,
     talk: Talk,
-) -> anyhow::Result<Positions> {
-    let wanted: Option<Positions> = match target {
-        Target::Edge(_) => None,
+) -> anyhow::Result<GroupOffsets> {
+    let wanted: Option<GroupOffsets> = match target {
+        Target::Offset(_) => None,
         Target::Current => Some(committed.iter().map(|(tp, committed)| (tp.clone(), committed.offset)).collect()),
         Target::Shift(by) => Some(committed.iter().map(|(tp, committed)| (tp.clone(), shifted(committed.offset, *by))).collect()),
         Target::File(path) => {
             let text = klog::config::text::read(path).with_context(|| path.clone())?;
-            Some(positions::parse(&text, group).map_err(|failure| Failure { message: format!("{path}: {}", failure.message), ..failure })?)
+            Some(offsets_csv::parse(&text, group).map_err(|error| error.context(path))?)
         }
         Target::Group(other) => {
             let theirs = super::positions(session, other)?;
@@ -223,23 +229,23 @@ fn plan(
         (Some(scope), Some(wanted)) => scope.iter().filter(|tp| wanted.contains_key(tp)).cloned().collect(),
         (None, wanted) => wanted.iter().flat_map(|wanted| wanted.keys().cloned()).collect(),
     };
-    let mut ends = Ends::read(session, &tps)?;
+    let mut ends = session.watermarks(&tps)?;
     // One that nobody has named, and in which the group has never been, is left out.
     for (_, error) in ends.failed.extract_if(.., |(tp, _)| !is_typed && wanted.is_none() && !committed.contains_key(tp)) {
         talk.warn(format!("{error}; skipping this partition"));
     }
-    let ends = ends.whole()?;
+    let ends = ends.require_all()?;
     // A time that has lost its @, or an offset of another cluster.
     let named = |tp: &TopicPartition| match target {
-        Target::Edge(Edge::At(offset)) => Offset::new(i64::try_from(*offset).ok()?),
+        Target::Offset(OffsetExpr::At(offset)) => Offset::new(i64::try_from(*offset).ok()?),
         Target::File(_) => wanted.as_ref()?.get(tp).copied(),
-        Target::Edge(_) | Target::Current | Target::Shift(_) | Target::Group(_) => None,
+        Target::Offset(_) | Target::Current | Target::Shift(_) | Target::Group(_) => None,
     };
     let beyond: Vec<_> = tps.iter().filter(|tp| named(tp).zip(ends.of(tp)).is_some_and(|(offset, (_, end))| end < offset)).collect();
     if !beyond.is_empty() {
         talk.warn(format!("the offset is past the end of the log, so the group will skip all records in: {}", list_of(beyond)));
     }
-    let Target::Edge(edge) = target else {
+    let Target::Offset(edge) = target else {
         let clamp = |tp: TopicPartition| {
             let (start, end) = ends.of(&tp)?;
             let to = wanted.as_ref()?.get(&tp)?.clamp(&start, &end).to_owned();
@@ -247,7 +253,7 @@ fn plan(
         };
         return Ok(tps.into_iter().filter_map(clamp).collect());
     };
-    Ok(place::resolve(session, *edge, &ends)?.into_iter().collect())
+    Ok(session.resolve_offsets(*edge, &ends)?.into_iter().collect())
 }
 
 fn shifted(offset: Offset, by: i64) -> Offset {
@@ -263,13 +269,13 @@ mod tests {
     #[test]
     fn targets() {
         for (text, expected) in [
-            ("earliest", Target::Edge(Edge::Start)),
-            ("latest", Target::Edge(Edge::End)),
+            ("earliest", Target::Offset(OffsetExpr::Start)),
+            ("latest", Target::Offset(OffsetExpr::End)),
             ("current", Target::Current),
-            ("7", Target::Edge(Edge::At(7))),
+            ("7", Target::Offset(OffsetExpr::At(7))),
             ("+7", Target::Shift(7)),
             ("-7", Target::Shift(-7)),
-            ("@5", Target::Edge(Edge::Time(5))),
+            ("@5", Target::Offset(OffsetExpr::Time(5))),
             ("file:a.csv", Target::File("a.csv".into())),
             ("group:g", Target::Group("g".into())),
         ] {

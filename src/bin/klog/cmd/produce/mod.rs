@@ -17,14 +17,14 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Acks, Client, ClientError, Setback, Topics};
+use klog::toolkit::format::input::{Framing, InputError, ParseStep};
 use serde_json::json;
 
 use crate::exit::{self, FAILED, Failure, Silent};
+use crate::output::report::{count_of, size_of};
 use crate::output::{self, Talk, Unit};
-use crate::report::{count_of, size_of};
+use crate::process::signals::{Stop, StopFd};
 use crate::session::{self, Own, Session};
-use crate::signals::{Stop, StopFd};
-use crate::text::input::{BadInput, Shape, Step};
 use failed::Came;
 use onlooker::Onlooker;
 use options::{Input, Options};
@@ -219,7 +219,7 @@ fn miss(error: anyhow::Error, options: &Options, outcome: &Outcome, fed: &mut Fe
 
 /// One source, to its end or to a signal. Bad records of a kind that has an end are told, and the next ones are read. Gives why the rest
 /// of this source cannot be read, where that is so; a failure means that nothing more can be stored.
-fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut Fed, talk: Talk) -> anyhow::Result<Option<anyhow::Error>> {
+fn feed(shape: &Framing, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut Fed, talk: Talk) -> anyhow::Result<Option<anyhow::Error>> {
     let mut progress = talk.progress("produced", source.length(), Unit::Bytes);
     if source.is_typed() || sink.shows() && !output::is_out_of_sight() {
         progress.clear();
@@ -237,27 +237,27 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
         let mut taken = 0;
         let bytes = source.bytes();
         if read == 0 {
-            shape.unseen(bytes).filter(|text| fed.told.insert(text)).for_each(|text| talk.note(text));
+            shape.encoding_warnings(bytes).filter(|text| fed.told.insert(text)).for_each(|text| talk.note(text));
         }
         loop {
             match shape.step(&bytes[taken..], at_end) {
-                Ok(Step::Record(_, consumed)) if source.is_cut_within(read + taken as u64, consumed) => {
+                Ok(ParseStep::Record(_, consumed)) if source.is_cut_within(read + taken as u64, consumed) => {
                     fed.records += 1;
                     let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", source::TYPED_BYTES_MAX);
                     sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
                     taken += consumed;
                 }
-                Ok(Step::Record(parsed, consumed)) => {
+                Ok(ParseStep::Record(parsed, consumed)) => {
                     fed.records += 1;
                     taken += consumed;
                     sink.push(&parsed, fed.records, source.stop())?;
                 }
-                Ok(Step::Skip(consumed)) => {
+                Ok(ParseStep::Skip(consumed)) => {
                     fed.records += 1;
                     taken += consumed;
                 }
-                Ok(Step::More) => break,
-                Err(BadInput { reason, consumed }) => {
+                Ok(ParseStep::More) => break,
+                Err(InputError { reason, consumed }) => {
                     fed.records += 1;
                     let Some(consumed) = consumed else {
                         fed.bytes += taken as u64;
@@ -279,7 +279,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 }
             }
             // All of the input was this one; asked again, there would be an empty one behind it.
-            if matches!(shape, Shape::Whole) {
+            if matches!(shape, Framing::Whole) {
                 break;
             }
         }
@@ -292,7 +292,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 fed.records += 1;
                 let failure = endless(fed.records, source.bytes().len(), sink.record_bytes_max());
                 return Ok(Some(
-                    if matches!(shape, Shape::Delimited(_)) { failure.hint("set the record delimiter with -D") } else { failure }.into(),
+                    if matches!(shape, Framing::Delimited(_)) { failure.hint("set the record delimiter with -D") } else { failure }.into(),
                 ));
             }
             Filled::More => {}
@@ -306,7 +306,7 @@ fn feed(shape: &Shape, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut F
                 if 0 < left && !fed.is_cut {
                     talk.note(format!("discarded {left} bytes of an incomplete record"));
                 }
-                fed.is_cut |= 0 < left || matches!(shape, Shape::Whole) || source.has_more();
+                fed.is_cut |= 0 < left || matches!(shape, Framing::Whole) || source.has_more();
                 break;
             }
         }

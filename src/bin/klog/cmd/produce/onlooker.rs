@@ -11,7 +11,7 @@ use std::time::Duration;
 use nix::libc::PIPE_BUF;
 
 use crate::output::{Talk, shown};
-use crate::signals::{self, StopFd};
+use crate::process::signals::{self, StopFd};
 
 /// With more than this waiting for the reader, no more input is read.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;

@@ -7,15 +7,15 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 use klog::client::ClientError;
+use klog::toolkit::format::escape::unescape;
+use klog::toolkit::format::input::{Delimited, Delimiter, Framing, InputFormat};
+use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use crate::exit::Failure;
 use crate::flags::{number, text, texts, transactional_id};
 use crate::output;
-use crate::text::escape::unescape;
-use crate::text::format::Format;
-use crate::text::input::{Delimited, Delimiter, InputFormat, Shape};
-use crate::text::time::{no_time, now_ms, parse_time};
 
 /// All of it.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub struct Options {
     /// `None`: each record names its own.
     pub topic: Option<TopicName>,
     pub input: Input,
-    pub shape: Shape,
+    pub shape: Framing,
     pub key: Option<Vec<u8>>,
     /// Names and values; `None` is null.
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
@@ -36,7 +36,7 @@ pub struct Options {
     pub create: Option<Create>,
     pub txn: Option<Txn>,
     pub failed: Option<PathBuf>,
-    pub report: Option<Format>,
+    pub report: Option<OutputFormat>,
     /// What follows each value on stdout.
     pub tee: Option<Vec<u8>>,
     /// What the flags set of the client.
@@ -88,11 +88,11 @@ impl Options {
         };
         let delimiter = text(matches, "delimiter").map(unescape).transpose()?.unwrap_or_else(|| b"\n".to_vec());
         let shape = shape(matches, &delimiter)?;
-        if topic.is_none() && !matches!(shape, Shape::JsonLines | Shape::Format(_)) {
+        if topic.is_none() && !matches!(shape, Framing::JsonLines | Framing::Format(_)) {
             return Err(Failure::usage("no topic was given").hint("usage: klog produce TOPIC").into());
         }
-        let report = text(matches, "report").map(|format| Format::parse(format, b"")).transpose()?;
-        if report.as_ref().is_some_and(Format::needs_record) {
+        let report = text(matches, "report").map(|format| OutputFormat::parse(format, b"")).transpose()?;
+        if report.as_ref().is_some_and(OutputFormat::needs_record) {
             return Err(Failure::usage("--report can print only record metadata, not contents")
                 .hint("the supported placeholders are %t %p %o %i %T %d")
                 .into());
@@ -106,7 +106,7 @@ impl Options {
             return Err(Failure::usage(format!("cannot use --json with {flag}: both write to stdout")).into());
         }
         let time = |text: &str| match parse_time(text, now_ms()) {
-            None => Err(Failure::usage(format!("'{text}' {}", no_time()))),
+            None => Err(Failure::usage(format!("'{text}' {}", invalid_time_message()))),
             Some(..-1) => Err(Failure::usage(format!("invalid --timestamp '{text}': must not be before 1970"))),
             Some(ms) => Ok(WallMs(ms)),
         };
@@ -170,7 +170,7 @@ fn txn(matches: &ArgMatches) -> Result<Option<Txn>, Failure> {
     Ok(Some(Txn { id: id.to_owned(), every }))
 }
 
-fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Shape, Failure> {
+fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Framing, Failure> {
     let whole = matches.contains_id("whole");
     let given = [
         ("-J", matches.get_flag("json-lines")),
@@ -188,18 +188,18 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Shape, Failure> {
         return Err(Failure::usage(format!("cannot use -D with {flag}: -D applies only to delimited input")));
     }
     if matches.get_flag("json-lines") {
-        return Ok(Shape::JsonLines);
+        return Ok(Framing::JsonLines);
     }
     if let Some(format) = text(matches, "format") {
-        return Ok(Shape::Format(InputFormat::parse(format)?));
+        return Ok(Framing::Format(InputFormat::parse(format)?));
     }
     if whole {
-        return Ok(Shape::Whole);
+        return Ok(Framing::Whole);
     }
     let empty = || Failure::usage("the delimiter must not be empty");
     let key = text(matches, "key-delimiter").map(unescape).transpose()?;
     let key = key.map(|key| Delimiter::new(&key).ok_or_else(empty)).transpose()?;
-    Ok(Shape::Delimited(Delimited { record: Delimiter::new(delimiter).ok_or_else(empty)?, key }))
+    Ok(Framing::Delimited(Delimited { record: Delimiter::new(delimiter).ok_or_else(empty)?, key }))
 }
 
 fn input(matches: &ArgMatches) -> Result<Input, Failure> {

@@ -7,6 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context;
 use klog::client::{Deliveries, NewRecord};
+use klog::toolkit::format::jsonl;
+use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::record::{BatchMetadata, InputRecord, LogOffsets, RecordView};
+use klog::toolkit::format::time::now_ms;
 use klog::types::{PartitionIndex, TopicPartition, WallMs};
 use serde_json::Value;
 
@@ -15,11 +19,6 @@ use super::onlooker::Onlooker;
 use super::options::Options;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
-use crate::text::format::Format;
-use crate::text::jsonl;
-use crate::text::row::Parsed;
-use crate::text::row::{BatchFacts, Marks, Row};
-use crate::text::time::now_ms;
 
 /// How many failures are told one by one.
 const TOLD_MAX: u64 = 20;
@@ -43,7 +42,7 @@ struct State {
     told: u64,
     file: Option<FailedFile>,
     /// The lines of `--report`, and where they go.
-    report: Option<(Format, Onlooker)>,
+    report: Option<(OutputFormat, Onlooker)>,
     /// With `--json`, the first failures: they are part of the object.
     errors: Vec<Value>,
     /// Where the report shows it: when each record is from that was not answered for.
@@ -180,7 +179,7 @@ impl Outcome {
     pub fn refuse_input(&self, number: u64, input: &[u8], reason: &str) {
         let mut state = self.state();
         state.line.clear();
-        jsonl::write_unread(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), number, reason);
+        jsonl::write_unparsed(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), number, reason);
         state.keep_line();
         state.tell(self.talk, Failure::failed("bad_input", format!("record {number}: {reason}")), 1);
     }
@@ -231,16 +230,16 @@ impl State {
         let append_time = delivery.outcome().ok().and_then(|stored| stored.append_time);
         self.line.clear();
         for (number, offset) in delivery.offsets().map(|(tag, offset)| (number_of(tag), offset)) {
-            let row = Row {
+            let row = RecordView {
                 topic: delivery.tp().topic.as_str(),
                 partition: delivery.tp().partition.get(),
                 offset: offset.get(),
                 timestamp: append_time.or(self.times.remove(&number)).map_or(-1, |time| time.0),
-                batch: BatchFacts::default(),
+                batch: BatchMetadata::default(),
                 key: None,
                 value: None,
                 headers: &[],
-                marks: Marks::default(),
+                marks: LogOffsets::default(),
                 index: number.saturating_sub(1),
             };
             format.write(&mut self.line, &row);
@@ -257,7 +256,7 @@ impl State {
             return;
         }
         let bytes = |bytes: &'_ [u8]| Cow::Owned::<[u8]>(bytes.to_vec());
-        let parsed = Parsed {
+        let parsed = InputRecord {
             topic: topic.map(Cow::Borrowed),
             partition: record.partition.map(PartitionIndex::get),
             timestamp: record.timestamp.map(|time| time.0),

@@ -6,21 +6,21 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Deliveries, ErrorCode, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
+use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::record::InputRecord;
+use klog::toolkit::format::time::now_ms;
+use klog::toolkit::retention::RetentionCheck;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::onlooker::Onlooker;
 use super::options::Options;
 use super::outcome::{self, Outcome};
 use super::writers::Writers;
-use crate::cmd::retention::Retention;
 use crate::exit::{self, Failure};
 use crate::output::Talk;
-use crate::report::count_of;
+use crate::output::report::count_of;
+use crate::process::signals::{Ready, StopFd};
 use crate::session::Session;
-use crate::signals::{Ready, StopFd};
-use crate::text::format::Format;
-use crate::text::row::Parsed;
-use crate::text::time::now_ms;
 
 /// So late the system may wake somebody up; what is later with `--rate` comes after a pause.
 const LATE_MAX: Duration = Duration::from_millis(10);
@@ -56,7 +56,7 @@ pub struct Sink<'a> {
     times_shown: bool,
     /// The times of records that a topic may take for expired; none where nobody would hear of it.
     old: Range<WallMs>,
-    retention: Retention,
+    retention: RetentionCheck,
     talk: Talk,
     pace: Option<Pace>,
     /// Whether a transaction is open.
@@ -116,9 +116,9 @@ impl<'a> Sink<'a> {
             onlooker,
             teed: Vec::new(),
             hinted: false,
-            times_shown: options.report.as_ref().is_some_and(Format::shows_time),
+            times_shown: options.report.as_ref().is_some_and(OutputFormat::shows_time),
             old: WallMs(0)..WallMs(if talk.quiet { 0 } else { now_ms() - YOUNG_MS }),
-            retention: Retention::default(),
+            retention: RetentionCheck::default(),
             talk,
             pace: options.rate.map(|rate| Pace { period: Duration::from_secs(1) / rate, due: Instant::now() }),
             is_open: false,
@@ -138,7 +138,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Takes a record; `number` is its place in the input, from 1. One that fills a transaction commits it: the next may be long in coming.
-    pub fn push(&mut self, parsed: &Parsed<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
+    pub fn push(&mut self, parsed: &InputRecord<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
         self.begin()?;
         self.hand_over(parsed, number, stop)?;
         self.open_records += 1;
@@ -162,7 +162,7 @@ impl<'a> Sink<'a> {
         self.is_open
     }
 
-    fn hand_over(&mut self, parsed: &Parsed<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
+    fn hand_over(&mut self, parsed: &InputRecord<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
         let value = parsed.value.as_deref().filter(|value| !(self.options.empty_is_null && value.is_empty()));
         let headers = headers_of(self.options, parsed);
         let named = parsed.partition.filter(|_| !self.options.chooses_partition).and_then(PartitionIndex::new);
@@ -192,7 +192,7 @@ impl<'a> Sink<'a> {
             }
         };
         if let Some(time) = timestamp.filter(|time| self.old.contains(time))
-            && let Some(text) = self.retention.check(None, (self.session, writer.topic()), time)
+            && let Some(text) = self.retention.check(None, (self.session.endpoint(), writer.topic()), time)
         {
             self.talk.note(format!("topic {text}{}", if self.options.topic.is_none() { "; other topics were not checked" } else { "" }));
             // Each further topic would cost a question, to say the same.
@@ -375,7 +375,7 @@ fn not_all_stored() -> Failure {
 }
 
 /// The record's own headers, then those of every record.
-fn headers_of<'r>(options: &'r Options, parsed: &'r Parsed<'_>) -> Cow<'r, [Header<'r>]> {
+fn headers_of<'r>(options: &'r Options, parsed: &'r InputRecord<'_>) -> Cow<'r, [Header<'r>]> {
     if parsed.headers.is_empty() && options.headers.is_empty() {
         return Cow::Borrowed(&[]);
     }

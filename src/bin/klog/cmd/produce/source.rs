@@ -12,7 +12,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 
 use crate::output::is_abandoned;
-use crate::signals::{Ready, StopFd};
+use crate::process::signals::{Ready, StopFd};
 
 /// How much is read at once. A record may be longer: the buffer grows to hold it.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -11,7 +11,7 @@ use klog::types::{TopicName, TopicPartition};
 use super::options::{Create, Options};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
-use crate::report::count_of;
+use crate::output::report::count_of;
 use crate::session::Session;
 
 /// How long a cluster may take to make a topic by itself.
@@ -100,7 +100,7 @@ impl<'a> Writers<'a> {
             if limit <= unanswered.start.elapsed() {
                 return found;
             }
-            self.session.wait(async { tokio::time::sleep(client.config().retry_backoff).await });
+            self.session.wait(async { tokio::time::sleep(client.config().retry_delay()).await });
         }
     }
 

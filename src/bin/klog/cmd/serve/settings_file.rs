@@ -6,11 +6,11 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use klog::config::{JAAS, is_text, start_key, text, yaml};
+use klog::toolkit::properties;
+use klog::toolkit::properties::providers::{PROVIDERS, Providers};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
 use crate::exit::Failure;
-use crate::text::properties;
-use crate::text::providers::{PROVIDERS, Providers};
 
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
@@ -27,11 +27,11 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
                 continue;
             }
             // As a password, the variable itself would let in whoever guesses it.
-            if providers.is_lacking_in(&entry.value) {
+            if providers.has_unknown_provider(&entry.value) {
                 refused.push(format!("line {}: the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}", entry.line));
                 continue;
             }
-            let Ok(value) = providers.resolved(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
+            let Ok(value) = providers.resolve(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
                 continue;
             };
             let Err(why) = take(&entry.key, &value) else { continue };
@@ -41,7 +41,7 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
                     "ZooKeeper is not supported: remove this line, and set controller.quorum.voters for a multi-node cluster"
                 }
                 known if entry.value.is_empty() && start_key(known).is_some() => &why,
-                _ if entry.is_named() && !value.contains('=') => &why,
+                _ if entry.has_printable_key() && !value.contains('=') => &why,
                 _ => "unknown or invalid config",
             };
             refused.push(format!("line {}: {why}", entry.line));

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, Isolation, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, NodeState, Status};
+use klog::toolkit::lag::LagSnapshot;
+use klog::toolkit::offsets::Watermarks;
 use klog::types::{BrokerId, TopicPartition};
 use regex::Regex;
 
 use super::picture::{Extent, GroupLook, Held, Look, TopicLook};
-use crate::cmd::group::Lags;
-use crate::cmd::place::Ends;
 
 /// Which topics are looked at.
 #[derive(Debug, Default)]
@@ -114,11 +114,11 @@ async fn brokers(client: &Client, wanted: &Wanted, gone: &[BrokerId], began: Ins
     let led: Vec<TopicPartition> =
         topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| topic.tp(p))).collect();
     let admin = client.admin();
-    let (ends, sizes) = tokio::join!(Ends::ask(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
+    let (ends, sizes) = tokio::join!(Watermarks::fetch(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
     let mut problems = Vec::new();
     let ends = ends.unwrap_or_else(|error| {
         problems.push(format!("offsets: {error}"));
-        Ends::default()
+        Watermarks::default()
     });
     problems.extend(ends.failed.first().map(|(_, error)| format!("offsets: {error}")));
     let sizes = sizes.unwrap_or_else(|error| {
@@ -178,7 +178,7 @@ async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<S
     let members = groups.iter().flat_map(|(_, said)| &said.info).flat_map(|info| &info.members);
     let tps =
         groups.iter().flat_map(|(_, said)| said.committed.keys()).chain(members.flat_map(|member| &member.assigned)).cloned().collect();
-    let lags = Lags::ask(&client.admin(), &client.cluster(), &tps).await?;
+    let lags = LagSnapshot::fetch(&client.admin(), &client.cluster(), &tps).await?;
     let look = |said: &Said| {
         let counted = said.committed.iter().filter(|(tp, _)| lags.end(tp).is_some());
         GroupLook {

@@ -21,9 +21,8 @@ use super::topic::{Missing, find};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{duration, patterns, texts};
 use crate::output::Talk;
+use crate::process::signals::{self, Stop};
 use crate::session::{self, Session};
-use crate::signals::{self, Stop};
-
 use keys::Act;
 use look::{Looker, Wanted};
 use picture::{GROUP_HEADERS, GroupRow, Look, NODE_HEADERS, NodeRow, Picture, TOPIC_HEADERS, TopicRow};

@@ -9,7 +9,7 @@ use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::cluster::status::state_of;
-use crate::report::{count_of, list_of, or_dash, size_of};
+use crate::output::report::{count_of, list_of, or_dash, size_of};
 
 /// A cluster at one moment, as far as it answered.
 #[derive(Clone, Debug, Default)]

@@ -10,15 +10,17 @@ use klog::client::{
     AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic, TopicInfo, Topics,
 };
 use klog::cluster::{Topic, declared_topics};
+use klog::toolkit::reassignment::{self, ReplicaChange};
+use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
 use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
-use super::replicas::{self, Move};
-use crate::cmd::settings::{is_same, keeps_less, may_keep_less, policy_of, tell_remarks_of};
+use super::replicas;
+use crate::cmd::settings::tell_remarks_of;
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
-use crate::report::{Report, count_of, list_of};
+use crate::output::report::{Report, count_of, list_of};
 use crate::session::Session;
 
 /// Which topics there shall be. What is not said of one is the cluster's to choose, and left as it is.
@@ -43,14 +45,14 @@ enum Step {
         name: String,
         from: Option<String>,
         to: String,
-        keeps_less: bool,
+        retains_less: bool,
     },
     Unset {
         topic: TopicName,
         name: String,
         from: Option<String>,
         /// Than with what it inherits then.
-        keeps_less: bool,
+        retains_less: bool,
     },
     Delete {
         topic: TopicName,
@@ -134,7 +136,7 @@ pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result
     let cluster = client.metadata(Topics::All).await?;
     let configs = configs(client, &cluster, &declared).await?;
     let line = |step: &Step| match step.words() {
-        (what, from, Some(to)) => format!("topic '{}' ({what}: from {} to {to})", step.topic(), crate::report::or_dash(from)),
+        (what, from, Some(to)) => format!("topic '{}' ({what}: from {} to {to})", step.topic(), crate::output::report::or_dash(from)),
         (what, _, None) => format!("topic '{}' ({what})", step.topic()),
     };
     // One that was made just now may not be known to the node that was asked.
@@ -212,7 +214,7 @@ fn replicas_step(cluster: &Cluster, topic: &TopicInfo, wanted: &Topic) -> Option
     let to = usize::try_from(wanted.replicas?).ok()?;
     let from = topic.partitions.iter().map(|partition| partition.replicas.len()).find(|from| *from != to)?;
     let name = topic.name.clone();
-    Some(match replicas::moves_to(cluster, topic, to) {
+    Some(match reassignment::plan_replication_factor(cluster, topic, to) {
         Ok(_) => Step::Replicas { topic: name, from, to },
         Err(failure) => Step::Impossible { topic: name, why: failure.message },
     })
@@ -225,15 +227,15 @@ fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prun
         let now = entry.and_then(|entry| entry.value.clone());
         // What a topic only inherits changes with the brokers' settings.
         let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
-        if !is_own || !now.as_ref().is_some_and(|now| is_same(name, now, value)) {
-            let keeps_less = now.as_ref().is_some_and(|now| keeps_less(policy_of(entries), name, value, now));
-            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone(), keeps_less });
+        if !is_own || !now.as_ref().is_some_and(|now| values_equal(name, now, value)) {
+            let retains_less = now.as_ref().is_some_and(|now| retains_less(policy_of(entries), name, value, now));
+            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone(), retains_less });
         }
     }
     let own = entries.iter().filter(|entry| entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name));
     for entry in own.filter(|_| prune) {
-        let keeps_less = may_keep_less(policy_of(entries), entry, &AlterOp::Delete);
-        steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone(), keeps_less });
+        let retains_less = may_retain_less(policy_of(entries), entry, &AlterOp::Delete);
+        steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone(), retains_less });
     }
     steps
 }
@@ -258,7 +260,7 @@ fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
 /// Only what takes something away asks.
 fn confirm(session: &Session, steps: &[Step], matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let taken = steps.iter().filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. })).count();
-    let shortened: BTreeSet<&str> = steps.iter().filter(|step| step.keeps_less()).map(Step::topic).collect();
+    let shortened: BTreeSet<&str> = steps.iter().filter(|step| step.retains_less()).map(Step::topic).collect();
     let thinned: Vec<&str> =
         steps.iter().filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from)).map(Step::topic).collect();
     if taken == 0 && shortened.is_empty() && thinned.is_empty() {
@@ -312,7 +314,8 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
             // Planned anew: partitions that were added a step before are to have them too.
             let (cluster, _) = session.wait(admin.after_reassignments())?;
             let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
-            let moves: Vec<Move> = replicas::moves_to(&cluster, now, *to)?.into_iter().filter(|each| each.from != each.to).collect();
+            let moves: Vec<ReplicaChange> =
+                reassignment::plan_replication_factor(&cluster, now, *to)?.into_iter().filter(|each| each.from != each.to).collect();
             if replicas::start(session, &moves, report)?.len() < moves.len() {
                 return Err(Failure::failed("not_moved", format!("topic '{topic}': some partition reassignments did not start")).into());
             }
@@ -343,8 +346,8 @@ impl Step {
     }
 
     /// Whether it has the brokers delete records that they would have kept.
-    fn keeps_less(&self) -> bool {
-        matches!(self, Step::Set { keeps_less: true, .. } | Step::Unset { keeps_less: true, .. })
+    fn retains_less(&self) -> bool {
+        matches!(self, Step::Set { retains_less: true, .. } | Step::Unset { retains_less: true, .. })
     }
 
     fn topic(&self) -> &str {
@@ -389,7 +392,7 @@ impl Step {
 
     fn row(&self, result: &str) -> Vec<String> {
         let (what, from, to) = self.words();
-        let dash = |text: Option<String>| crate::report::or_dash(text);
+        let dash = |text: Option<String>| crate::output::report::or_dash(text);
         vec![self.topic().to_owned(), what, dash(from), dash(to), result.to_owned()]
     }
 

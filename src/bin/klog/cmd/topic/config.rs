@@ -4,16 +4,15 @@ use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
+use klog::toolkit::topic_config::{affects_retention, may_retain_less, policy_of, retains_less, value_after, values_equal};
 use serde_json::json;
 
 use super::SHOWN_WITHIN;
-use crate::cmd::settings::{
-    changed, config_json, is_limit, is_same, keeps_less, may_keep_less, policy_of, set_by, source_of, tell_remarks, value_of,
-};
+use crate::cmd::settings::{config_json, set_by, source_of, tell_remarks, value_of};
 use crate::exit::Failure;
 use crate::flags::{items, setting, text, texts};
 use crate::output::Talk;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::session::Session;
 
 /// How long after one look at a change the next one is.
@@ -74,7 +73,7 @@ fn pairs(matches: &ArgMatches, op: fn(String) -> AlterOp) -> Result<Vec<AlterCon
 fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::Result<()> {
     let topic = text(matches, "topic").unwrap_or_default();
     let session = Session::open_current(matches, talk)?;
-    let before = if changes.iter().any(|change| is_limit(&change.name)) { session.topic_settings(topic).ok() } else { None };
+    let before = if changes.iter().any(|change| affects_retention(&change.name)) { session.topic_settings(topic).ok() } else { None };
     session.wait(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, talk.dry))?;
     let described = session.wait(session.client.admin().configs_of(ConfigResource::topic(topic), true));
     tell_remarks(described.as_deref().unwrap_or_default(), talk, set_by(changes));
@@ -94,7 +93,7 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
         let (was, now) =
             (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
-        if now.is_some_and(|now| keeps_less(policy_of(&entries), &name, now, &was)) {
+        if now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was)) {
             talk.note(format!("topic '{topic}' may soon delete records that it retained with {name}={was}"));
         }
     }
@@ -109,8 +108,8 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
             report.fail(json!({ "name": change.name }), no_setting(topic, &change.name));
             continue;
         };
-        let (to, mut object) = (changed(entry, &change.op), config_json(entry));
-        if may_keep_less(policy_of(entries), entry, &change.op) {
+        let (to, mut object) = (value_after(entry, &change.op), config_json(entry));
+        if may_retain_less(policy_of(entries), entry, &change.op) {
             talk.note(format!("topic '{topic}' might delete records that it retains with {}={}", entry.name, value_of(entry)));
         }
         object["to"] = json!(to);
@@ -126,7 +125,7 @@ fn is_known(change: &AlterConfig, entries: &[ConfigEntry]) -> bool {
     let now = entry.value.as_deref().unwrap_or_default();
     let has = |item: &str| items(now).any(|there| there == item);
     match &change.op {
-        AlterOp::Set(value) => is_same(&change.name, now, value),
+        AlterOp::Set(value) => values_equal(&change.name, now, value),
         AlterOp::Delete => entry.source != ConfigSource::Topic,
         AlterOp::Append(more) => items(more).all(has),
         AlterOp::Subtract(less) => !items(less).any(has),

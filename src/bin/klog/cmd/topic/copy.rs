@@ -4,28 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use clap::ArgMatches;
-use klog::client::{
-    Client, ClientError, CommittedOffset, ConfigEntry, ConfigSource, ErrorCode, Isolation, NewTopic, Partitioner, Position, TopicInfo,
-    Topics,
+use klog::client::{ClientError, CommittedOffset, ErrorCode, Isolation, Partitioner, Position, TopicInfo, Topics};
+use klog::toolkit::ToolErrorKind;
+use klog::toolkit::copy::checkpoint::{CheckpointOwner, CopyCheckpoint};
+use klog::toolkit::copy::offset_map::OffsetMap;
+use klog::toolkit::copy::{
+    CLIENT_PROPERTIES, Copier, CopyOutcome, Route, check_checkpoint_group, require_acks, source_truncated, target_deleted, target_truncated,
 };
+use klog::toolkit::offsets::{self, Watermarks};
+use klog::toolkit::topic_config::{lower_limits, new_topic_like, policy_of, try_describe, value_in};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::moves::Moves;
-use crate::advice::word;
-use crate::cmd::place::{self, Ends};
-use crate::cmd::relay::note::{CopyNote, Keeper};
-use crate::cmd::relay::trail::Trail;
-use crate::cmd::relay::{
-    PROPERTIES, Pumped, Relay, Route, TARGET_LOST, refuse_group_of_others, refuse_without_acks, source_cut, target_cut, target_lost,
-};
-use crate::cmd::settings::{if_told, lower_limits, policy_of, tell_remarks_of, value_in};
+use crate::cmd::settings::tell_remarks_of;
+use crate::exit::advice::word;
 use crate::exit::{FAILED, Failure, Silent};
 use crate::flags::{number, property, setting, text, texts, transactional_id};
+use crate::output::report::{count_of, size_of};
 use crate::output::{self, Talk, Unit};
-use crate::report::{count_of, size_of};
-use crate::session::{self, Session};
-use crate::signals::Stop;
+use crate::process::signals::Stop;
+use crate::session::{self, Own, Session};
 
 /// What to do where a topic is there.
 const APPEND: &str = "use --append to add the records to the existing topic";
@@ -44,25 +43,25 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let partitions: Option<i32> = number(matches, "partitions")?;
     let replicas: Option<i16> = number(matches, "replicas")?;
-    let mut target = session::config_with(matches, talk, PROPERTIES)?;
+    let mut target = session::config_with(matches, talk, Own { defaults: &[], needs: CLIENT_PROPERTIES })?;
     // The records of a key stay together, and so in order. Which hash does that is the profile's to say.
     let is_typed = property(matches, "partitioner").is_some();
     if !is_typed && matches!(target.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
         target.client.producer.partitioner = Partitioner::Murmur2;
     }
     let session = Session::open_parallel(target)?;
-    refuse_without_acks(&session)?;
+    require_acks(session.endpoint())?;
     session.prefer_current();
     let source = session.wait(session.client.topic_now(&from, false))?;
-    let tps = place::partitions_of(&session, from.as_str(), None)?;
+    let tps = session.partitions(from.as_str(), None)?;
     let as_of = session.client.cluster();
     // Before the target is made: a source that does not answer leaves nothing behind.
-    let written = if matches.get_flag("no-records") { Ends::default() } else { Ends::read(&session, &tps)?.whole()? };
+    let written = if matches.get_flag("no-records") { Watermarks::default() } else { session.watermarks(&tps)?.require_all()? };
     let names = [to.clone()];
     let there = session.wait(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
     let txn = transactional_id(matches)?;
-    let is_own = |note: &str| note == to.as_str() || Keeper::of(note) == Some(Keeper::Copy);
-    txn.map_or(Ok(()), |id| refuse_group_of_others(&session, ("--txn", id), |topic| *topic == from, is_own))?;
+    let is_own = |note: &str| note == to.as_str() || CheckpointOwner::of(note) == Some(CheckpointOwner::Copy);
+    txn.map_or(Ok(()), |id| check_checkpoint_group(session.endpoint(), ("--txn", id), |topic| *topic == from, is_own))?;
     // A target that is not there has nothing of earlier runs.
     let earlier = txn.filter(|_| there.is_some());
     let noted = noted_by(&session, earlier)?;
@@ -76,7 +75,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // A signal must not come between making the target and noting whose it is: no later run would go on.
     let early_stop = txn.filter(|_| there.is_none() && !matches.get_flag("no-records")).map(|_| Stop::install(talk));
     // Nor is the target made where the transactional id is refused.
-    let early_relay = early_stop.as_ref().map(|_| Relay::new(&session, &session, txn, talk)).transpose()?;
+    let early_relay = early_stop.as_ref().map(|_| Copier::new(session.endpoint(), session.endpoint(), txn, &talk)).transpose()?;
     let target_partitions = match there {
         Some(_) if !matches.get_flag("append") && !goes_on => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
@@ -101,7 +100,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
                 ));
             }
             let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-            let mut new = session.wait(like(&session.client, &source))?;
+            let mut new = session.wait(new_topic_like(&session.client, &source))?;
             new.name = to.to_string();
             new.partitions = Some(count);
             let moves = || Moves::of(&session, [&source], session.client.config().api_timeout);
@@ -127,10 +126,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let keeps_partitions = target_partitions == source.partitions.len();
     let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
     let mut stop = early_stop.unwrap_or_else(|| Stop::install(talk))?;
-    let mut relay = early_relay.map_or_else(|| Relay::new(&session, &session, txn, talk), Ok)?;
-    relay.lead(&routes)?;
+    let mut copier = early_relay.map_or_else(|| Copier::new(session.endpoint(), session.endpoint(), txn, &talk), Ok)?;
+    copier.add_routes(&routes)?;
     if let Some(tp) = tps.first().filter(|_| earlier.is_some()) {
-        relay.prove_coordinator(tp)?;
+        copier.verify_coordinator(tp)?;
     }
     // Only now that the id is ours nobody moves them any more: a run that ended a moment ago may just have been committed.
     let before = positions_in(&noted_by(&session, earlier)?, &session, &to);
@@ -140,17 +139,17 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         talk.warn(format!("{from} has gained partitions since the last run: a key may now map to a different partition of {to}"));
     }
     let isolation: Isolation = session.client.config().consumer.isolation;
-    let ends = Ends::read_as(&session, &tps, isolation)?.whole()?;
-    ends.tell_held_back(written.lasts(), "copied", talk);
+    let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
+    ends.warn_open_transactions(written.end_offsets(), "copied", &talk);
     for (tp, committed) in &before {
         let Some((start, end)) = ends.of(tp) else { continue };
         // It is no topic that was made anew: the positions of that are not among these.
         if end < committed.offset {
-            return Err(source_cut(tp, committed.offset).into());
+            return Err(source_truncated(tp, committed.offset).into());
         }
-        place::tell_skipped(talk, tp, committed.offset..start, None);
+        offsets::warn_skipped(&talk, tp, committed.offset..start, None);
     }
-    let trails = txn.map_or(Ok(BTreeMap::new()), |id| trails_of(&session, id, &before, &to))?;
+    let offset_maps = txn.map_or(Ok(BTreeMap::new()), |id| offset_maps_of(&session, id, &before, &to))?;
     let begin = |tp: &TopicPartition, start: Offset| before.get(tp).map_or(start, |committed| committed.offset.max(start));
     let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start), end));
     let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
@@ -159,10 +158,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     // Partitions with nothing to copy matter only for their positions.
     let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| txn.is_some() || *end != start.offset();
     let positions: Vec<_> = tps.iter().filter_map(place).filter(is_wanted).collect();
-    relay.read(&positions, &trails, &as_of)?;
+    copier.assign(&positions, &offset_maps, &as_of)?;
     if txn.is_some() {
         // From here on a later run knows that the target is this copy's.
-        relay.turn()?;
+        copier.next_transaction()?;
     }
     if !goes_on {
         let given: Vec<&str> = texts(matches, "config").into_iter().filter_map(|given| Some(setting(given).ok()?.0)).collect();
@@ -170,31 +169,31 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     let began = Instant::now();
     let mut progress = talk.progress("copied", u64::try_from(total).ok(), Unit::Records);
-    let pumped = relay.pump(&mut stop, None, |stored| progress.set(stored));
-    let pumped = match pumped.and_then(|pumped| relay.settle().map(|_| pumped)) {
-        Ok(pumped) => pumped,
+    let outcome = copier.run_until(&mut stop.token, None, |stored| progress.set(stored));
+    let outcome = match outcome.and_then(|outcome| copier.checkpoint().map(|_| outcome)) {
+        Ok(outcome) => outcome,
         Err(error) => {
-            let is_gone = error.downcast_ref::<Failure>().is_some_and(|failure| failure.code == TARGET_LOST);
-            let left = (!is_gone).then(|| what_is_left(&to, txn, relay.stored()));
-            relay.abandon();
-            let Some(ClientError::Remade { .. }) = error.downcast_ref() else {
+            let is_gone = matches!(error.kind, ToolErrorKind::TargetDeleted);
+            let left = (!is_gone).then(|| what_is_left(&to, txn, copier.stored()));
+            copier.abort();
+            let Some(ClientError::Remade { .. }) = error.client_error() else {
                 left.into_iter().for_each(|left| talk.warn(left));
-                return Err(error);
+                return Err(error.into());
             };
             let hint = format!("to copy the recreated topic, first run 'klog topic delete {to}', or {APPEND}");
-            return Err(crate::exit::explain(&error).hint(hint).into());
+            return Err(error.hint(hint).into());
         }
     };
     progress.clear();
-    relay.look_at_targets(place::ASIDE_MAX);
-    if !relay.with_lost_target().is_empty() {
-        return Err(target_lost(&to).into());
+    copier.refresh_targets(offsets::BEST_EFFORT_TIMEOUT);
+    if !copier.topics_with_deleted_target().is_empty() {
+        return Err(target_deleted(&to).into());
     }
-    let cut = (pumped != Pumped::Done).then(|| {
+    let cut = (outcome != CopyOutcome::Done).then(|| {
         let failure = Failure::interrupted(format!("interrupted before the end of {from}: the copy is incomplete"));
         if txn.is_some() { failure.hint("run the same command again to resume") } else { failure }
     });
-    done(&from, &to, [relay.stored(), relay.bytes], began.elapsed().as_secs_f64(), cut, talk)
+    done(&from, &to, [copier.stored(), copier.bytes], began.elapsed().as_secs_f64(), cut, talk)
 }
 
 /// Says by which settings a target with so many partitions keeps less than the source, unless they were `given`. The age of records is
@@ -202,7 +201,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn tell_what_it_drops(session: &Session, source: &TopicInfo, (to, count): (&TopicName, usize), given: &[&str], talk: Talk) {
     const BYTES: &str = "retention.bytes";
     let from = &source.name;
-    let [sources, targets] = [from, to].map(|topic| if_told(session, [topic]).pop().flatten().unwrap_or_default());
+    let [sources, targets] = [from, to].map(|topic| try_describe(session.endpoint(), [topic]).pop().flatten().unwrap_or_default());
     // That limit is for each partition.
     let room = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
     let (theirs, its) = (room(&sources, source.partitions.len()).unwrap_or(u128::MAX), room(&targets, count).unwrap_or(u128::MAX));
@@ -233,7 +232,7 @@ fn noted_by(session: &Session, id: Option<&str>) -> Result<Noted, ClientError> {
 /// Where else they have copied this source to. An id has one position in each partition: runs that went to two targets by turns would each copy
 /// everything again.
 fn other_target(noted: &Noted, from: &TopicName, to: &TopicName) -> Option<TopicName> {
-    let notes = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| CopyNote::decode(&committed.metadata));
+    let notes = noted.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, committed)| CopyCheckpoint::decode(&committed.metadata));
     notes.map(|note| note.to).find(|target| target != to)
 }
 
@@ -243,27 +242,32 @@ fn positions_in(noted: &Noted, session: &Session, to: &TopicName) -> Noted {
     let cluster = session.client.cluster();
     positions.retain(|tp, committed| {
         // Earlier versions noted no source, or of the target the name alone.
-        CopyNote::decode(&committed.metadata)
+        CopyCheckpoint::decode(&committed.metadata)
             .is_some_and(|note| note.to == *to && !cluster.is_remade(to, note.target) && !cluster.is_remade(&tp.topic, note.source))
     });
     positions
 }
 
 /// Where their records ended in the target. Fails where that has lost some, as by an unclean election: to go on would leave a gap.
-fn trails_of(session: &Session, id: &str, before: &Noted, to: &TopicName) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, Trail)>> {
-    let ending = |at: &CommittedOffset| Some((at.offset, Trail::ending(at.offset, CopyNote::decode(&at.metadata)?.end_min?)));
-    let trails: BTreeMap<_, _> = before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect();
-    let targets: Vec<_> = trails.keys().map(|tp| TopicPartition { topic: to.clone(), partition: tp.partition }).collect();
+fn offset_maps_of(
+    session: &Session,
+    id: &str,
+    before: &Noted,
+    to: &TopicName,
+) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>> {
+    let ending = |at: &CommittedOffset| Some((at.offset, OffsetMap::ending_at(at.offset, CopyCheckpoint::decode(&at.metadata)?.end_min?)));
+    let offset_maps: BTreeMap<_, _> = before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect();
+    let targets: Vec<_> = offset_maps.keys().map(|tp| TopicPartition { topic: to.clone(), partition: tp.partition }).collect();
     // Several sources may go to one partition.
-    let ends = Ends::read(session, &Vec::from_iter(BTreeSet::from_iter(targets.clone())))?;
-    for (target, (source, (_, trail))) in targets.iter().zip(&trails) {
-        if ends.of(target).is_some_and(|(_, end)| end < trail.end_min()) {
+    let ends = session.watermarks(&Vec::from_iter(BTreeSet::from_iter(targets.clone())))?;
+    for (target, (source, (_, offset_map))) in targets.iter().zip(&offset_maps) {
+        if ends.of(target).is_some_and(|(_, end)| end < offset_map.end_min()) {
             let reset = format!("klog group reset {} -t {}:{} --to OFFSET", word(id), source.topic, source.partition);
             let hint = format!("to start over, run 'klog topic delete {to}'; to choose where to resume, run: {reset}");
-            return Err(target_cut(target, trail.end_min()).hint(hint).into());
+            return Err(target_truncated(target, offset_map.end_min()).hint(hint).into());
         }
     }
-    Ok(trails)
+    Ok(offset_maps)
 }
 
 /// Says what was done: so many records, and bytes.
@@ -286,25 +290,4 @@ fn done(
         talk.note(format!("{}, {} from {from} to {to} in {seconds:.2} s", count_of(records, "record"), size_of(bytes)));
     }
     if cut.is_none() { Ok(()) } else { Err(Silent(FAILED).into()) }
-}
-
-/// A topic with the partitions and own settings of another one.
-pub async fn like(client: &Client, topic: &TopicInfo) -> Result<NewTopic, ClientError> {
-    Ok(NewTopic {
-        name: topic.name.to_string(),
-        partitions: i32::try_from(topic.partitions.len()).ok(),
-        configs: own_settings(client, &topic.name).await?,
-        ..NewTopic::default()
-    })
-}
-
-/// What was set for a topic alone.
-pub async fn own_settings(client: &Client, topic: &TopicName) -> Result<BTreeMap<String, String>, ClientError> {
-    Ok(own_of(&client.admin().topic_configs(topic.as_str()).await?))
-}
-
-/// The same of all its settings.
-pub fn own_of(all: &[ConfigEntry]) -> BTreeMap<String, String> {
-    let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
-    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
 }

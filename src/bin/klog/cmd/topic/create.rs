@@ -11,7 +11,7 @@ use crate::cmd::settings::tell_remarks_of;
 use crate::exit::Failure;
 use crate::flags::{assignment, names, number, setting, texts};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
 
 /// Makes each topic; one that cannot be made does not keep the others from it.

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::find;
 use crate::output::Talk;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::session::Session;
 
 /// Deletes topics after asking.

@@ -13,7 +13,7 @@ use crate::cmd::settings::{config_json, source_of, value_of};
 use crate::exit;
 use crate::flags::{text, texts};
 use crate::output::Talk;
-use crate::report::{Report, list_of, or_dash};
+use crate::output::report::{Report, list_of, or_dash};
 use crate::session::Session;
 
 type Offsets = BTreeMap<TopicPartition, Option<i64>>;

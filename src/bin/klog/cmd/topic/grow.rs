@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::exit::Failure;
 use crate::flags::{assignment, text};
 use crate::output::Talk;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::session::Session;
 
 /// Adds partitions.

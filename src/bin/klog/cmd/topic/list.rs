@@ -10,7 +10,7 @@ use serde_json::json;
 use super::moves::Moves;
 use super::{SHOWN_WITHIN, find};
 use crate::output::Talk;
-use crate::report::{Report, or_dash, size_of};
+use crate::output::report::{Report, or_dash, size_of};
 use crate::session::Session;
 
 /// Lists topics. What a broker does not tell is shown as `-`, and the list is whole all the same.

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 
 use clap::ArgMatches;
 use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, together};
+use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
+use klog::toolkit::format::time::{format_time, now_ms};
+use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde_json::json;
 
-use crate::cmd::place::{self, Ends};
 use crate::exit::Failure;
 use crate::flags::{self, names, number, text, texts};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
-use crate::text::offsets::{Edge, parse_edge};
-use crate::text::time::{now_ms, show_time};
 
 /// Shows where partitions start and end, their newest timestamp, and each position that was asked for.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut edges = Vec::new();
     for given in texts(matches, "offset") {
-        match parse_edge(given, now_ms())? {
-            Edge::Stored => return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into()),
+        match parse_offset(given, now_ms())? {
+            OffsetExpr::Stored => return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into()),
             edge => edges.push((given, edge)),
         }
     }
@@ -38,14 +38,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report =
         Report::new(talk, "partitions", &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"]);
     let topics = names(matches, "topic");
-    let found = session.wait(together(topics.iter().map(|topic| place::ask_partitions(&session, topic, partitions.as_ref()))));
+    let found = session.wait(together(topics.iter().map(|topic| offsets::list_partitions(&session.client, topic, partitions.as_ref()))));
     let all: Vec<TopicPartition> = found.iter().flatten().flatten().cloned().collect();
-    let mut ends = Ends::read_as(&session, &all, isolation)?;
+    let mut ends = session.watermarks_at(&all, isolation)?;
     // Who did not say where it ends was waited for already.
     let newest = newest(&session, &mut ends)?;
     let mut asked: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
     for (given, edge) in &edges {
-        let found = place::resolve(&session, *edge, &ends)?;
+        let found = session.resolve_offsets(*edge, &ends)?;
         asked.push(((*given).to_owned(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect()));
     }
     if let Some(epoch) = epoch {
@@ -74,7 +74,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 fn add(
     report: &mut Report,
     tp: &TopicPartition,
-    ends: &Ends,
+    ends: &Watermarks,
     newest: Option<&ListedOffset>,
     asked: &[(String, BTreeMap<TopicPartition, Option<i64>>)],
 ) {
@@ -90,7 +90,7 @@ fn add(
         end.to_string(),
         (end - start).get().to_string(),
         or_dash(newest_offset),
-        or_dash(newest_time.map(show_time)),
+        or_dash(newest_time.map(format_time)),
         list(asked.iter().map(|(given, _)| given.clone()).collect()),
         list(asked.iter().map(|(_, found)| or_dash(at(found))).collect()),
     ];
@@ -104,7 +104,7 @@ fn add(
 }
 
 /// The records with the largest timestamps, of brokers that are new enough to know the question.
-fn newest(session: &Session, ends: &mut Ends) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
+fn newest(session: &Session, ends: &mut Watermarks) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
     let asked: Vec<(TopicPartition, OffsetSpec)> = ends.partitions().map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
     let mut found = BTreeMap::new();
     for (tp, listed) in session.wait(session.client.admin().list_offsets(&asked, Isolation::ReadUncommitted))? {

@@ -3,38 +3,37 @@
 use std::collections::BTreeMap;
 
 use clap::ArgMatches;
+use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
+use klog::toolkit::format::time::now_ms;
+use klog::toolkit::topic_config::policy_of;
 use klog::types::{Offset, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::cmd::place::{self, Ends};
-use crate::cmd::settings::policy_of;
 use crate::exit::Failure;
 use crate::flags::{self, text};
 use crate::output::Talk;
-use crate::report::{Report, count_of};
+use crate::output::report::{Report, count_of};
 use crate::session::Session;
-use crate::text::offsets::{Edge, parse_edge};
-use crate::text::time::now_ms;
 
 /// Deletes the records before a position in each partition, after showing what that means and asking.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let edge = parse_edge(text(matches, "offset").unwrap_or_default(), now_ms())?.unless_ahead(now_ms())?;
-    if edge == Edge::Stored {
+    let edge = parse_offset(text(matches, "offset").unwrap_or_default(), now_ms())?.reject_far_future(now_ms())?;
+    if edge == OffsetExpr::Stored {
         return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into());
     }
     let session = Session::open(matches, talk)?;
     let topic = text(matches, "topic").unwrap_or_default();
-    let tps = place::partitions_of(&session, topic, flags::partitions(matches, "partitions")?.as_ref())?;
+    let tps = session.partitions(topic, flags::partitions(matches, "partitions")?.as_ref())?;
     if tps.iter().any(|tp| tp.topic.is_internal()) {
         let failure = Failure::failed("INVALID_TOPIC_EXCEPTION", format!("cannot trim internal topic '{topic}'"));
         return Err(failure.hint("brokers compact it; remove a group's committed offsets with 'klog group delete'").into());
     }
     let policy = cleanup_policy(&session, topic);
     refuse_compacted(&policy, topic)?;
-    let mut ends = Ends::read(&session, &tps)?;
-    let mut targets = place::resolve(&session, edge, &ends)?;
+    let mut ends = session.watermarks(&tps)?;
+    let mut targets = session.resolve_offsets(edge, &ends)?;
     let mut report = Report::new(talk, "partitions", &["topic", "partition", "start", "deleted"]);
-    if let Edge::At(offset) = edge {
+    if let OffsetExpr::At(offset) = edge {
         // Who names an offset that is not there yet has mistaken something, and what is deleted does not come back.
         targets.retain(|(tp, _)| {
             let is_beyond = |(start, end): &(Offset, Offset)| start < end && end.get().unsigned_abs() < offset;
@@ -45,9 +44,9 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             false
         });
     }
-    if matches!(edge, Edge::Time(_)) && targets.iter().any(|(tp, to)| ends.of(tp).is_some_and(|(start, _)| start < *to)) {
+    if matches!(edge, OffsetExpr::Time(_)) && targets.iter().any(|(tp, to)| ends.of(tp).is_some_and(|(start, _)| start < *to)) {
         // No record reaches the time either where none has a time at all, and those may be of today.
-        let first_timed = BTreeMap::from_iter(place::resolve(&session, Edge::Time(0), &ends)?);
+        let first_timed = BTreeMap::from_iter(session.resolve_offsets(OffsetExpr::Time(0), &ends)?);
         targets.retain_mut(|(tp, to)| {
             let Some((start, end)) = ends.of(tp).filter(|(start, _)| start < to && first_timed.get(tp) == Some(to)) else { return true };
             // What has a time there may be their transaction's marker.

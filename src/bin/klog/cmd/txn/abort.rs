@@ -6,11 +6,11 @@ use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::hanging::{HIDDEN, Known, some_are_hidden, still_open};
-use crate::advice::word;
 use crate::exit::Failure;
+use crate::exit::advice::word;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::session::Session;
 
 /// Aborts what was named.

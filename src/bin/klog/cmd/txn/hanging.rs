@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::client::{ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter, TransactionInfo};
+use klog::toolkit::format::time::{format_time, now_ms};
 use klog::types::{ProducerId, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::topic::{self, Missing};
 use crate::flags::{duration, partitions};
 use crate::output::Talk;
-use crate::report::{Report, or_dash};
+use crate::output::report::{Report, or_dash};
 use crate::session::Session;
-use crate::text::time::{now_ms, show_time};
 
 /// The longest that a transaction may be open, unless brokers were told otherwise (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(900);
@@ -158,7 +158,7 @@ fn row(tp: &TopicPartition, producer: &ActiveProducer) -> Vec<String> {
         producer.id.to_string(),
         producer.epoch.to_string(),
         or_dash(producer.last_sequence),
-        or_dash(producer.last_written.map(|at| show_time(at.0))),
+        or_dash(producer.last_written.map(|at| format_time(at.0))),
         or_dash(producer.open_from),
     ]
 }

@@ -10,7 +10,7 @@ use crate::cmd::topic::Missing;
 use crate::exit::Failure;
 use crate::flags::{duration, names, patterns, texts};
 use crate::output::Talk;
-use crate::report::{Report, list_of, or_dash};
+use crate::output::report::{Report, list_of, or_dash};
 use crate::session::Session;
 
 /// Lists transactional ids.

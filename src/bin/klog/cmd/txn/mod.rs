@@ -7,8 +7,7 @@ pub mod list;
 use std::time::Duration;
 
 use klog::client::TransactionInfo;
-
-use crate::text::time::now_ms;
+use klog::toolkit::format::time::now_ms;
 
 /// For how long the transaction of an id has been open, if its end is not written yet.
 fn open_for(info: &TransactionInfo) -> Option<Duration> {

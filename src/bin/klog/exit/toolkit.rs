@@ -1,0 +1,62 @@
+//! Maps toolkit errors to the error codes and exit statuses of the command line.
+
+use klog::toolkit::{ToolError, ToolErrorKind};
+
+use super::{Failure, of_client};
+
+impl From<ToolError> for Failure {
+    fn from(error: ToolError) -> Failure {
+        Failure::from(&error)
+    }
+}
+
+impl From<&ToolError> for Failure {
+    fn from(error: &ToolError) -> Failure {
+        let message = error.message.clone();
+        let failure = match &error.kind {
+            ToolErrorKind::InvalidInput => Failure::usage(message),
+            ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause) => of_client(cause, message),
+            ToolErrorKind::FormatTooNarrow => Failure::failed("format_too_narrow", message),
+            ToolErrorKind::UnknownBroker => Failure::failed("unknown_broker", message),
+            ToolErrorKind::TooFewBrokers => Failure::failed("too_few_brokers", message),
+            ToolErrorKind::SourceDeleted => Failure::failed("unknown_topic", message),
+            ToolErrorKind::SourceTruncated => Failure::failed("source_cut", message),
+            ToolErrorKind::TargetDeleted => Failure::failed("topic_remade", message),
+            ToolErrorKind::TargetTruncated => Failure::failed("target_cut", message),
+            ToolErrorKind::TargetReplaced => Failure::failed("other_cluster", message),
+            ToolErrorKind::TopicHidden => Failure::failed("topic_hidden", message),
+            ToolErrorKind::NoTopicsLeft => Failure::failed("failed", message),
+            ToolErrorKind::RecordRejected => Failure::failed("not_stored", message),
+            ToolErrorKind::GroupInUse => Failure::failed("group_in_use", message),
+            ToolErrorKind::UnsupportedGroupType => Failure::failed("group_type", message),
+            ToolErrorKind::OffsetTooOld => Failure::failed("position_unknown", message),
+            ToolErrorKind::Cancelled => Failure::failed("interrupted", message),
+        };
+        match &error.hint {
+            Some(hint) => failure.hint(hint),
+            None => failure,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klog::client::{ClientError, ErrorCode};
+
+    use super::*;
+    use crate::exit::explain;
+
+    #[test]
+    fn a_wrapped_client_error_keeps_its_message_code_hint_and_status() {
+        let errors: [fn() -> ClientError; 3] = [
+            || ClientError::Connect { address: "h:1".to_owned(), source: std::io::Error::other("refused") },
+            || ClientError::broker("t-0", ErrorCode::MessageTooLarge, None),
+            || ClientError::Usage("invalid call"),
+        ];
+        for error in errors {
+            let direct = explain(&anyhow::Error::from(error()).context("inner").context("outer"));
+            let wrapped = explain(&anyhow::Error::from(ToolError::from(error()).context("inner")).context("outer"));
+            assert_eq!((wrapped.json(), wrapped.status), (direct.json(), direct.status));
+        }
+    }
+}

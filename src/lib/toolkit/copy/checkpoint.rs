@@ -1,0 +1,110 @@
+//! The metadata that a mirror or a transactional copy stores with each committed offset.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::offset_map::OffsetMap;
+use crate::types::{Offset, TopicId, TopicName};
+
+/// Stays below the default `offset.metadata.max.bytes` of 4096.
+pub(crate) const METADATA_BYTES_MAX: usize = 4000;
+/// The retention time of mirror checkpoints. By default, offsets of an empty group expire after a week (`offsets.retention.minutes`), and
+/// the next run would copy everything again.
+pub const CHECKPOINT_RETENTION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// The tool that committed an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckpointOwner {
+    /// A mirror. The metadata is an [`OffsetMap`].
+    Mirror,
+    /// A transactional copy. The metadata is a [`CopyCheckpoint`].
+    Copy,
+}
+
+impl CheckpointOwner {
+    /// Identifies the owner from commit metadata. A bare topic name gives `None`, because any consumer could have written it.
+    pub fn of(metadata: &str) -> Option<CheckpointOwner> {
+        match OffsetMap::decode(metadata) == OffsetMap::partial() {
+            true => CopyCheckpoint::decode(metadata).filter(|_| metadata.contains(' ')).map(|_| CheckpointOwner::Copy),
+            false => Some(CheckpointOwner::Mirror),
+        }
+    }
+}
+
+/// Identifies the topics for which a copy's offset is valid. Encoded as `TARGET [ID] [from ID] [to OFFSET]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CopyCheckpoint {
+    /// The target topic.
+    pub to: TopicName,
+    /// The target's topic id, if the brokers report one.
+    pub target: Option<TopicId>,
+    /// The source's topic id, if the brokers report one.
+    pub source: Option<TopicId>,
+    /// A lower bound for the end offset of the target partition, if records keep their partitions.
+    pub end_min: Option<Offset>,
+}
+
+impl CopyCheckpoint {
+    /// Parses commit metadata. Returns `None` if it is not a copy checkpoint.
+    pub fn decode(text: &str) -> Option<CopyCheckpoint> {
+        let mut words = text.split(' ').peekable();
+        let to = TopicName::new(words.next()?).ok()?;
+        let target = words.next_if(|word| TopicId::parse(word).is_some()).and_then(TopicId::parse);
+        let mut after = |word| words.next_if_eq(&word).and_then(|_| words.next());
+        let (source, end_min) = (after("from").and_then(TopicId::parse), after("to").and_then(|end| Offset::new(end.parse().ok()?)));
+        Some(CopyCheckpoint { to, target, source, end_min }).filter(|metadata| metadata.to_string() == text)
+    }
+}
+
+impl fmt::Display for CopyCheckpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.to)?;
+        self.target.iter().try_for_each(|id| write!(f, " {id}"))?;
+        self.source.iter().try_for_each(|id| write!(f, " from {id}"))?;
+        self.end_min.iter().try_for_each(|end| write!(f, " to {end}"))
+    }
+}
+
+/// Returns the metadata to commit when a checkpoint's offset is reset manually, so that its owner still recognizes it. Returns `None` if
+/// the metadata is not a checkpoint.
+pub fn metadata_after_reset(metadata: &str) -> Option<String> {
+    match CheckpointOwner::of(metadata)? {
+        // Keep all offset syncs, because the reset may be undone.
+        CheckpointOwner::Mirror => {
+            let mut offset_map = OffsetMap::decode(metadata);
+            offset_map.epoch = None;
+            Some(offset_map.encode(METADATA_BYTES_MAX))
+        }
+        // A manual reset overrides the check for lost records in the target.
+        CheckpointOwner::Copy => Some(CopyCheckpoint { end_min: None, ..CopyCheckpoint::decode(metadata)? }.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "BwcHBwcHBwcHBwcHBwcHBw";
+
+    #[test]
+    fn metadata_identifies_its_owner_and_survives_a_reset() {
+        for (metadata, owner, left) in [
+            ("", None, None),
+            ("a reader's words", None, None),
+            ("c ID from me", None, None),
+            ("host-17", None, None),
+            ("from to 9", Some(CheckpointOwner::Copy), Some("from")),
+            ("to ID from ID", Some(CheckpointOwner::Copy), Some("to ID from ID")),
+            ("c ID from ID to 9", Some(CheckpointOwner::Copy), Some("c ID from ID")),
+            ("^", Some(CheckpointOwner::Mirror), Some("^")),
+            ("ID>ID@3 ^0:0,9:9", Some(CheckpointOwner::Mirror), Some("ID>ID ^0:0,9:9")),
+        ] {
+            let metadata = metadata.replace("ID", ID);
+            assert_eq!(
+                (CheckpointOwner::of(&metadata), metadata_after_reset(&metadata)),
+                (owner, left.map(|left| left.replace("ID", ID))),
+                "{metadata}"
+            );
+        }
+    }
+}

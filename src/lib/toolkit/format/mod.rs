@@ -1,0 +1,13 @@
+//! Text representations of records, offsets and times.
+
+pub mod escape;
+pub mod filter;
+pub mod input;
+pub mod internal;
+pub mod jsonl;
+pub mod offset_expr;
+pub mod offsets_csv;
+pub mod output;
+pub mod record;
+pub mod text;
+pub mod time;

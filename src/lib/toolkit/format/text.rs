@@ -1,0 +1,23 @@
+//! Formats lists and shell arguments for messages.
+
+use crate::types::visible;
+
+/// Joins items with commas. Returns `-` if there are none.
+pub fn list_of(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.is_empty() { "-".to_owned() } else { items.join(",") }
+}
+
+/// Quotes an untrusted name as one shell argument of a suggested command.
+///
+/// Backslashes are hex-escaped because shells treat them differently inside quotes. The space after `klog` is escaped so that the name is
+/// not mistaken for a suggested command itself.
+pub fn shell_quote(name: &str) -> String {
+    if !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.,:/".contains(c)) {
+        name.to_owned()
+    } else if name.contains('\\') || name.contains("klog ") || visible(name) != name {
+        format!("$'{}'", visible(&name.replace('\\', r"\x5c").replace('\'', r"\x27").replace("klog ", r"klog\x20")))
+    } else {
+        format!("'{}'", name.replace('\'', r"'\''"))
+    }
+}

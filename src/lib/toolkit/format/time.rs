@@ -1,0 +1,160 @@
+//! Parses and formats times and durations.
+
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
+
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp, Zoned, civil};
+
+use crate::types::WallMs;
+
+/// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in early 1970.
+const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
+/// The digits of a date such as `20261218`.
+const DATE_DIGITS: usize = 8;
+
+/// Returns the current time in epoch milliseconds.
+pub fn now_ms() -> i64 {
+    WallMs::from(SystemTime::now()).0
+}
+
+/// Parses a time to epoch milliseconds. Accepts RFC 3339, a local date with optional time, epoch seconds or milliseconds, `now`, and
+/// durations relative to `now_ms` such as `-1h`. Local times are rejected if `TZ` names an unknown zone.
+pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
+    parse_time_in(text, now_ms, unknown_zone().is_none().then(TimeZone::system).as_ref())
+}
+
+/// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the wrong records.
+pub(super) fn unknown_zone() -> Option<&'static str> {
+    static MESSAGE: LazyLock<Option<String>> = LazyLock::new(|| {
+        let is_plain = |name: &str| ["", "UTC", "GMT"].contains(&name.trim_start_matches(':').trim_start_matches("Etc/"));
+        let name = std::env::var("TZ").ok().filter(|name| !is_plain(name) && TimeZone::try_system().is_err())?;
+        Some(format!("unknown time zone '{name}' in TZ: install tzdata, or include a UTC offset as in 2026-01-31T12:00+01:00"))
+    });
+    MESSAGE.as_deref()
+}
+
+/// Returns the message to append to text that [`parse_time`] rejected.
+pub fn invalid_time_message() -> String {
+    unknown_zone().map_or_else(|| "is not a valid time".to_owned(), |why| format!("is not a valid time; {why}"))
+}
+
+/// Rejects timestamps before 1970, as Kafka's producer does. -1 means no timestamp.
+pub(super) fn check_timestamp(ms: i64) -> Result<i64, String> {
+    if ms < -1 { Err(format!("invalid timestamp {ms}: expected epoch milliseconds, or -1 for none")) } else { Ok(ms) }
+}
+
+fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {
+    if text.is_empty() {
+        return None;
+    }
+    if text == "now" {
+        return Some(now_ms);
+    }
+    let date = |text: &str| Some(text.parse::<civil::DateTime>().ok()?.to_zoned(zone?.clone()).ok()?.timestamp().as_millisecond());
+    if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        let number: i64 = text.parse().ok()?;
+        return Some(match text.len() {
+            DATE_DIGITS if text.parse::<civil::Date>().is_ok() => date(text)?,
+            digits if SECONDS_DIGITS.contains(&digits) => number * 1000,
+            _ => number,
+        });
+    }
+    if let Some(span) = text.strip_prefix(['-', '+']) {
+        let span = parse_span(span).filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
+        let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
+        let then: Zoned = if text.starts_with('-') { now.checked_sub(span).ok()? } else { now.checked_add(span).ok()? };
+        return Some(then.timestamp().as_millisecond());
+    }
+    if let Ok(at) = text.parse::<Timestamp>() {
+        return Some(at.as_millisecond());
+    }
+    // `civil::DateTime` would ignore a zone in brackets.
+    if text.contains('[') { Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond()) } else { date(text) }
+}
+
+/// Converts a record timestamp. Returns `None` for -1 and for values out of range.
+pub(super) fn to_timestamp(ms: i64) -> Option<Timestamp> {
+    Timestamp::from_millisecond(ms).ok().filter(|_| ms != -1)
+}
+
+/// Formats a timestamp as RFC 3339 in UTC. -1 and values out of range are written as numbers.
+pub fn format_time(ms: i64) -> String {
+    to_timestamp(ms).map_or_else(|| ms.to_string(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
+}
+
+/// Parses `10s`, `1m30s` or a number of seconds.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    if let Ok(seconds) = text.parse::<u32>() {
+        return Some(Duration::from_secs(u64::from(seconds)));
+    }
+    let span = parse_span(text)?;
+    let days = jiff::SpanRelativeTo::days_are_24_hours();
+    span.to_duration(days).ok().and_then(|span| Duration::try_from(span).ok())
+}
+
+/// Rejects commas, which may be decimal or thousands separators (`1,440m`).
+fn parse_span(text: &str) -> Option<Span> {
+    text.parse().ok().filter(|_| !text.contains(','))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    const NOW: i64 = 1_750_000_000_000;
+
+    #[test]
+    fn times() {
+        let hour = 3_600_000;
+        for (text, expected) in [
+            ("0", Some(0)),
+            ("1700000000123", Some(1_700_000_000_123)),
+            ("1700000000", Some(1_700_000_000_000)),
+            ("999999999", Some(999_999_999_000)),
+            ("20231114", Some(1_700_000_000_000 - (22 * 60 + 13) * 60_000 - 20_000)),
+            ("20231399", Some(20_231_399)),
+            ("-1,440m", None),
+            ("3600000", Some(hour)),
+            ("now", Some(NOW)),
+            ("-1h", Some(NOW - hour)),
+            ("-90m", Some(NOW - 90 * 60_000)),
+            ("-2d", Some(NOW - 48 * hour)),
+            ("-1h30m", Some(NOW - 90 * 60_000)),
+            ("+1h", Some(NOW + hour)),
+            ("2023-11-14T22:13:20Z", Some(1_700_000_000_000)),
+            ("2023-11-14T22:13:20.5+01:00", Some(1_700_000_000_500 - hour)),
+            ("2023-11-14 22:13:20Z", Some(1_700_000_000_000)),
+            ("2023-11-14", Some(1_700_000_000_000 - (22 * 60 + 13) * 60_000 - 20_000)),
+            ("2023-11-14T22:13", Some(1_700_000_000_000 - 20_000)),
+            ("2023-11-14T23:13:20[+01:00]", Some(1_700_000_000_000)),
+            ("2023-11-14T22:13[Nowhere/Land]", None),
+            ("", None),
+            ("-", None),
+            ("--1h", None),
+            ("yesterday", None),
+            ("-5", None),
+            ("2023-13-01", None),
+        ] {
+            assert_eq!(parse_time_in(text, NOW, Some(&TimeZone::UTC)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn durations() {
+        for (text, ms) in [("10", 10_000), ("10s", 10_000), ("1m30s", 90_000), ("250ms", 250), ("1d", 86_400_000)] {
+            assert_eq!(parse_duration(text).unwrap(), Duration::from_millis(ms), "{text}");
+        }
+        for text in ["", "x", "-1s", "1,000s"] {
+            assert!(parse_duration(text).is_none(), "{text}");
+        }
+    }
+
+    #[test]
+    fn shown() {
+        assert_eq!(format_time(1_700_000_000_123), "2023-11-14T22:13:20.123Z");
+        assert_eq!(format_time(-1), "-1", "a record without a time was not written in 1969");
+        assert_eq!(format_time(i64::MIN), i64::MIN.to_string());
+    }
+}

@@ -1,0 +1,577 @@
+//! Mirrors topics, configs, records and consumer group offsets from one cluster to another.
+//!
+//! Checkpoints are offset commits in the source cluster, with an [`OffsetMap`] as metadata. A run resumes from the last checkpoint, so
+//! delivery is at-least-once.
+
+mod groups;
+mod plan;
+mod topics;
+
+use std::cell::RefCell;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, Position, TopicInfo, Topics, try_together};
+use crate::toolkit::copy::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
+use crate::toolkit::copy::offset_map::OffsetMap;
+use crate::toolkit::copy::{Copier, CopyOutcome, Route, target_deleted};
+use crate::toolkit::error::Context;
+use crate::toolkit::format::text::shell_quote;
+use crate::toolkit::offsets::{self, Watermarks};
+use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicName, TopicPartition};
+pub use plan::PlanEvent;
+
+/// How often checkpoints are committed and groups are synced.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a checkpoint may block copying in follow mode.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The prefix of default checkpoint group names.
+const GROUP_PREFIX: &str = "klog-mirror";
+/// How often follow mode retries a record that the target's configs reject. A config change takes time to reach the leader.
+const REJECTIONS_MAX: u32 = 3;
+/// The hint for a target that lost records.
+const RESTART_HINT: &str = "run the same command again to mirror it from the beginning";
+
+/// Selects the topics to mirror from the source's current metadata.
+pub type TopicSelector<'a> = &'a dyn Fn(&Cluster) -> Vec<TopicInfo>;
+
+type Checkpoints = BTreeMap<TopicPartition, (Offset, OffsetMap)>;
+
+/// Topic configs by name.
+type Configs = BTreeMap<String, String>;
+
+/// The parameters of a [`Mirror`].
+pub struct MirrorOptions<'a> {
+    /// The consumer group in the source that stores checkpoints. The default is derived from the target's cluster id.
+    pub name: Option<&'a str>,
+    /// Selects the groups whose offsets are synced. Each pattern is paired with its original text.
+    pub groups: Vec<(String, regex::Regex)>,
+    /// The replication factor of new topics, or `None` for the target's default.
+    pub replicas: Option<i16>,
+    /// Whether to run until cancelled instead of stopping at the current end offsets.
+    pub follows: bool,
+    /// The arguments, with a leading space, that point a command suggested in a hint at the source.
+    pub source_args: String,
+    /// The same for the target.
+    pub target_args: String,
+    /// Called once for each topic or group that is skipped because of an error.
+    pub on_skipped: &'a dyn Fn(&ToolError),
+}
+
+/// The result of [`Mirror::run`].
+#[derive(Debug)]
+pub struct MirrorSummary {
+    /// The number of records that the target acknowledged.
+    pub records: u64,
+    /// The total size of the keys and values sent.
+    pub bytes: u64,
+    /// The number of groups whose offsets changed in the target.
+    pub groups: usize,
+    /// The time spent copying.
+    pub elapsed: Duration,
+    /// Whether the run was cancelled before it reached the end offsets. Always false in follow mode.
+    pub is_incomplete: bool,
+    /// One error for each skipped topic or group.
+    pub skipped: Vec<ToolError>,
+}
+
+/// Mirrors one cluster to another. Call [`Self::prepare_topics`], [`Self::start_offsets`] and [`Self::run`] in that order.
+pub struct Mirror<'a> {
+    from: Endpoint<'a>,
+    to: Endpoint<'a>,
+    options: MirrorOptions<'a>,
+    /// The checkpoint group in the source.
+    name: String,
+    /// The id of the cluster that the checkpoints refer to.
+    target_id: Option<String>,
+    /// The last seen config overrides of each source topic, in the order of their next sync.
+    topic_configs: RefCell<VecDeque<(TopicName, Configs)>>,
+    /// The overrides of removed topics. They are unset in the target if the topic is recreated without them.
+    removed_configs: RefCell<BTreeMap<TopicName, Configs>>,
+    /// Whether each target topic had records when this run first saw it. If so, its retention is never lowered.
+    had_records: RefCell<BTreeMap<TopicName, bool>>,
+    /// Skipped topics and groups, with the reason.
+    skipped: RefCell<BTreeMap<Skipped, ToolError>>,
+    /// Groups already reported as having offsets too old to translate.
+    untranslated_groups: RefCell<BTreeSet<String>>,
+    /// Groups already reported as active in the target.
+    active_groups: RefCell<BTreeSet<String>>,
+    /// Group patterns already reported as matching nothing.
+    unmatched_patterns: RefCell<BTreeSet<String>>,
+    /// Topic configs that the target's version does not support.
+    unsupported_configs: RefCell<BTreeSet<String>>,
+    /// Configs already reported as having a default that retains less in the target.
+    lower_defaults: RefCell<BTreeSet<String>>,
+    reporter: &'a dyn Reporter,
+}
+
+/// A resource that is not fully mirrored.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Skipped {
+    Topic(TopicName),
+    Group(String),
+}
+
+/// The offsets from which a run starts.
+pub struct StartOffsets {
+    positions: Vec<(TopicPartition, Position, Option<Offset>)>,
+    /// The checkpoints of earlier runs.
+    saved: Checkpoints,
+    /// The source metadata that the offsets refer to.
+    as_of: Arc<Cluster>,
+    /// The number of offsets left to copy.
+    pub total: i64,
+}
+
+impl<'a> Mirror<'a> {
+    /// Creates a mirror without sending any request. `target` is the current metadata of `to`.
+    pub fn new(
+        from: Endpoint<'a>,
+        to: Endpoint<'a>,
+        target: &Cluster,
+        options: MirrorOptions<'a>,
+        reporter: &'a dyn Reporter,
+    ) -> Mirror<'a> {
+        // Checkpoints are valid for one target only, so each target gets its own group.
+        let default_name = || target.id.as_ref().map_or_else(|| GROUP_PREFIX.to_owned(), |id| format!("{GROUP_PREFIX}-{id}"));
+        Mirror {
+            from,
+            to,
+            name: options.name.map_or_else(default_name, str::to_owned),
+            options,
+            target_id: target.id.clone(),
+            topic_configs: RefCell::default(),
+            removed_configs: RefCell::default(),
+            had_records: RefCell::default(),
+            skipped: RefCell::default(),
+            active_groups: RefCell::default(),
+            untranslated_groups: RefCell::default(),
+            unmatched_patterns: RefCell::default(),
+            unsupported_configs: RefCell::default(),
+            lower_defaults: RefCell::default(),
+            reporter,
+        }
+    }
+
+    /// Skips a topic or group after a permanent error. A retriable error is returned instead.
+    fn skip_unless_retriable(&self, what: Skipped, error: ToolError) -> Result<(), ToolError> {
+        if error.is_retriable() {
+            return Err(error);
+        }
+        self.skip(what, error);
+        Ok(())
+    }
+
+    /// Records a skipped resource. It is reported once, although follow mode keeps retrying it.
+    fn skip(&self, what: Skipped, why: ToolError) {
+        if let Entry::Vacant(entry) = self.skipped.borrow_mut().entry(what) {
+            (self.options.on_skipped)(entry.insert(why));
+        }
+    }
+
+    /// Handles a source topic that was deleted between two requests. This is an error except in follow mode.
+    fn on_source_deleted(&self, topic: &TopicName) -> Result<(), ToolError> {
+        if self.options.follows {
+            self.reporter.info(&format!("deleted in the source: {topic}"));
+            return Ok(());
+        }
+        self.skip_unless_retriable(Skipped::Topic(topic.clone()), source_deleted(topic))
+    }
+
+    /// Determines where to resume each partition of `topics`, except the partitions in `read`.
+    pub fn start_offsets(&self, topics: &[TopicInfo], read: &BTreeSet<TopicPartition>) -> Result<StartOffsets, ToolError> {
+        let follow = self.options.follows;
+        let mut tps = Vec::new();
+        let mut deleted_topics = BTreeSet::new();
+        let list = async |topic: &TopicInfo| match offsets::list_partitions(self.from.client, topic.name.as_str(), None).await {
+            Err(error) if is_unknown_topic(&error) => Ok(None),
+            found => found.map(Some),
+        };
+        for (topic, found) in topics.iter().zip(self.from.wait(try_together(topics.iter().map(list)))?) {
+            match found {
+                None => drop(deleted_topics.insert(topic.name.clone())),
+                // Partitions added since `topics` was fetched do not exist in the target yet.
+                Some(found) => tps.extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some())),
+            }
+        }
+        tps.retain(|tp| !read.contains(tp));
+        let mut target = self.to.watermarks(&tps)?;
+        let as_of = self.from.client.cluster();
+        let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
+        let isolation: Isolation = self.from.client.config().consumer.isolation;
+        let written = if follow { Watermarks::default() } else { self.from.watermarks(&tps)? };
+        let mut ends = self.from.watermarks_at(&tps, isolation)?;
+        ends.warn_open_transactions(written.end_offsets(), "copied", self.reporter);
+        let mut positions = Vec::new();
+        for (tp, error) in std::mem::take(&mut ends.failed) {
+            if is_unknown_topic(&error) {
+                deleted_topics.insert(tp.topic);
+            } else if follow && error.is_retriable() {
+                // Follow mode waits for a leader, as it does during the run.
+                self.reporter.warn(&format!("{error}; mirroring of this partition starts when its leader is available"));
+                let earlier = saved.get(&tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default());
+                positions.push((tp, earlier.map_or(Position::Earliest, |(at, offset_map)| Position::resumed(*at, offset_map.epoch)), None));
+            } else {
+                return Err(error.into());
+            }
+        }
+        deleted_topics.iter().try_for_each(|topic| self.on_source_deleted(topic))?;
+        self.report_discontinuities(&tps, &saved, &ends, &target);
+        let mut total = 0;
+        for tp in &tps {
+            let Some((start, end)) = ends.of(tp) else { continue };
+            let (at, epoch) =
+                saved.get(tp).filter(|(at, _)| start <= *at).map_or((start, None), |(at, offset_map)| (end.min(*at), offset_map.epoch));
+            total += (end - at).get();
+            if follow || at < end {
+                positions.push((tp.clone(), Position::resumed(at, epoch), (!follow).then_some(end)));
+            } else if saved.get(tp).is_none_or(|(_, offset_map)| *offset_map == OffsetMap::default()) {
+                // Checkpoint empty partitions too. Groups have offsets in them, and the next run must detect skipped records.
+                let mut offset_map = OffsetMap::default();
+                (offset_map.topic, offset_map.target) = (as_of.topic_id(&tp.topic), self.to.client.cluster().topic_id(&tp.topic));
+                saved.insert(tp.clone(), (at, offset_map));
+            }
+        }
+        Ok(StartOffsets { positions, saved, as_of, total })
+    }
+
+    /// Reports partitions in which the run may cause duplicates or a gap.
+    fn report_discontinuities(&self, tps: &[TopicPartition], saved: &Checkpoints, source: &Watermarks, target: &Watermarks) {
+        let mut added = BTreeSet::new();
+        for tp in tps {
+            let Some((start, end)) = source.of(tp) else { continue };
+            let is_first = saved.get(tp).is_none_or(|(_, offset_map)| offset_map.source_end().is_none());
+            if start < end && is_first && target.of(tp).is_some_and(|(start, end)| start < end) {
+                added.insert(tp.topic.as_str());
+            }
+            // The checkpoint for a new target is 0, regardless of the source's log start offset.
+            if let Some((at, _)) = saved.get(tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default()) {
+                offsets::warn_skipped(self.reporter, tp, *at..start, None);
+                if end < *at && !self.options.follows {
+                    let advice = "new records at those offsets are mirrored with --follow, or once the log grows past that offset";
+                    self.reporter.warn(&format!("{tp} was truncated in the source after being mirrored up to offset {at}; {advice}"));
+                }
+            }
+        }
+        if !added.is_empty() {
+            let names = added.into_iter().collect::<Vec<_>>().join(", ");
+            self.reporter.info(&format!("appending all source records to target topics that are not empty: {names}"));
+        }
+    }
+
+    /// Loads the checkpoints of earlier runs, dropping those whose source or target topic was recreated.
+    fn load_checkpoints(&self, tps: &[TopicPartition], from: &Cluster, target: &mut Watermarks) -> Result<Checkpoints, ToolError> {
+        let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
+        let mut saved: Checkpoints = committed.into_iter().map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata)))).collect();
+        // The offsets may have been reset manually.
+        saved.values_mut().for_each(|(at, offset_map)| offset_map.rewind(*at));
+        let to = self.to.client.cluster();
+        saved.retain(|tp, (_, offset_map)| !from.is_remade(&tp.topic, offset_map.topic));
+        let of_others: Checkpoints = saved.extract_if(.., |tp, (_, offset_map)| to.is_remade(&tp.topic, offset_map.target)).collect();
+        if let Some(tp) = of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end)) {
+            self.reporter.warn(&format!(
+                "target topic '{}' is not the one that mirror '{}' last wrote to: it was recreated, or this is another cluster \
+                 with the same id, which needs its own --name",
+                tp.topic, self.name
+            ));
+        }
+        // Older brokers have no topic ids. A target that ends before the mirrored records also counts as recreated.
+        saved.retain(|tp, (_, offset_map)| target.of(tp).is_none_or(|(_, end)| offset_map.end_min() <= end));
+        match target.failed.drain(..).find(|(tp, _)| saved.get(tp).is_some_and(|(_, offset_map)| offset_map.target.is_none())) {
+            Some((tp, error)) => Err(error).with_context(|| format!("cannot get the end offset of {tp} in the target")),
+            None => Ok(saved),
+        }
+    }
+
+    /// Syncs configs and starts copying new topics and partitions, except the topics in `left`.
+    fn discover_partitions(&self, copier: &mut Copier<'_>, select: TopicSelector<'_>, left: &BTreeSet<TopicName>) -> Result<(), ToolError> {
+        self.sync_configs(&std::mem::take(&mut copier.recreated))?;
+        let source = self.from.wait(self.from.client.metadata(Topics::All))?;
+        let read = copier.partitions();
+        let is_new = |topic: &TopicInfo| {
+            !left.contains(&topic.name) && topic.partitions.iter().any(|partition| !read.contains(&topic.tp(partition)))
+        };
+        let topics: Vec<TopicInfo> = select(&source).into_iter().filter(is_new).collect();
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let topics = self.prepare_topics(topics, &*self.target(&source)?)?;
+        if topics.is_empty() {
+            return Ok(());
+        }
+        copier.add_routes(&routes(&topics))?;
+        let start_offsets = self.start_offsets(&topics, &read)?;
+        match copier.assign(&start_offsets.positions, &start_offsets.saved, &start_offsets.as_of) {
+            // A topic changed concurrently. The next checkpoint retries.
+            Err(error) if is_unknown_topic(&error) => return Ok(()),
+            read => read?,
+        }
+        let names: BTreeSet<&str> = start_offsets.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
+        if !names.is_empty() {
+            self.reporter.info(&format!("new in the source: {}", names.into_iter().collect::<Vec<_>>().join(", ")));
+        }
+        Ok(())
+    }
+
+    /// Fetches the target's metadata and checks that it is still the same cluster.
+    fn target(&self, source: &Cluster) -> Result<Arc<Cluster>, ToolError> {
+        let target = self.to.wait(self.to.client.metadata(Topics::All))?;
+        if target.id != self.target_id {
+            // Checkpoints would go to the old cluster's group, and the next run would copy everything again.
+            return Err(ToolError::new(ToolErrorKind::TargetReplaced, "the target was replaced by a different cluster").hint(RESTART_HINT));
+        }
+        require_distinct_clusters(source, &target)?;
+        Ok(target)
+    }
+
+    fn copier(&self, topics: &[TopicInfo], start_offsets: &StartOffsets) -> Result<Copier<'_>, ToolError> {
+        let mut copier = Copier::new(self.from, self.to, None, self.reporter)?;
+        copier.add_routes(&routes(topics))?;
+        copier.assign(&start_offsets.positions, &start_offsets.saved, &start_offsets.as_of)?;
+        Ok(copier)
+    }
+
+    /// Restarts after the target rejected a record, which may depend on a config change that is not synced yet. Returns `None` to give up.
+    fn retry_rejected(
+        &self,
+        error: &ToolError,
+        failed: &mut Copier<'_>,
+        select: TopicSelector<'_>,
+        rejections: &mut BTreeMap<Option<(TopicPartition, u64)>, u32>,
+    ) -> Option<(Copier<'_>, Checkpoints)> {
+        // Without idempotence each retry causes duplicates, so all records share one retry limit.
+        let record = Some(failed.first_undelivered()?).filter(|_| self.to.client.config().producer.is_idempotent());
+        let count = Some(rejections.entry(record).or_default()).filter(|count| is_rejected_by_config(error) && **count < REJECTIONS_MAX)?;
+        match *count {
+            0 => self.reporter.info(&format!("{error:#}; retrying with the source's current topic configs")),
+            _ => self.from.wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT * *count).await }),
+        }
+        *count += 1;
+        self.restart(failed, select).inspect_err(|error| self.reporter.debug(&format!("{error:#}"))).ok()
+    }
+
+    /// Commits the progress of the failed copier and creates a new one.
+    fn restart(&self, failed: &mut Copier<'_>, select: TopicSelector<'_>) -> Result<(Copier<'_>, Checkpoints), ToolError> {
+        let delivered = failed.checkpoint_after_failure();
+        self.commit(&delivered)?;
+        let source = self.from.wait(self.from.client.metadata(Topics::All))?;
+        let topics = self.prepare_topics(select(&source), &*self.target(&source)?)?;
+        if topics.is_empty() {
+            return Err(ToolError::new(ToolErrorKind::NoTopicsLeft, "no topics left to mirror"));
+        }
+        let mut start_offsets = self.start_offsets(&topics, &BTreeSet::new())?;
+        // Commit metadata holds only the newest offset syncs, and lagging groups need the older ones.
+        for (tp, complete) in delivered {
+            if let Some(saved) = start_offsets.saved.get_mut(&tp).filter(|saved| saved.0 == complete.0) {
+                *saved = complete;
+            }
+        }
+        Ok((self.copier(&topics, &start_offsets)?.with_totals_of(failed), start_offsets.saved))
+    }
+
+    /// Copies records until the end offsets or cancellation. Follow mode uses `select` to discover new topics. `on_progress` receives the
+    /// number of acknowledged records.
+    pub fn run(
+        &self,
+        topics: &[TopicInfo],
+        start_offsets: StartOffsets,
+        select: TopicSelector<'_>,
+        cancellation: &mut CancellationToken,
+        mut on_progress: impl FnMut(u64),
+    ) -> Result<MirrorSummary, ToolError> {
+        let select = self.options.follows.then_some(select);
+        let mut copier = self.copier(topics, &start_offsets)?;
+        let began = Instant::now();
+        let mut checkpoints = start_offsets.saved;
+        let (mut synced, mut is_behind, mut rejections) = (BTreeSet::new(), false, BTreeMap::new());
+        let outcome = loop {
+            let outcome = copier.run_until(cancellation, Some(Instant::now() + CHECKPOINT_INTERVAL), &mut on_progress);
+            let outcome = outcome.and_then(|outcome| copier.checkpoint().map(|now| checkpoints.extend(now)).map(|()| outcome));
+            if let (Err(error), Some(select), false) = (&outcome, select, cancellation.is_cancelled())
+                && let Some(restart) = self.retry_rejected(error, &mut copier, select, &mut rejections)
+            {
+                (copier, checkpoints) = restart;
+                continue;
+            }
+            let outcome = outcome.map_err(|error| self.checkpoint_and_fail(&mut copier, error, cancellation))?;
+            rejections.clear();
+            let checked = self.checkpoint(&mut copier, &mut checkpoints, &mut synced, select.filter(|_| outcome == CopyOutcome::Yielded));
+            match checked {
+                // Keep copying. The next checkpoint replaces this one.
+                Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
+                    if !std::mem::replace(&mut is_behind, true) {
+                        self.reporter.warn(&format!("{error:#}; retrying"));
+                    }
+                }
+                checked => is_behind = checked.map(|()| false)?,
+            }
+            if outcome != CopyOutcome::Yielded {
+                break outcome;
+            }
+        };
+        Ok(MirrorSummary {
+            records: copier.stored(),
+            bytes: copier.bytes,
+            groups: synced.len(),
+            elapsed: began.elapsed(),
+            is_incomplete: outcome == CopyOutcome::Cancelled && !self.options.follows,
+            skipped: self.skipped.take().into_values().collect(),
+        })
+    }
+
+    /// Commits the progress so far, so that the next run does not duplicate it. Returns the error, with a hint if there is one.
+    fn checkpoint_and_fail(&self, copier: &mut Copier<'_>, failure: ToolError, cancellation: &CancellationToken) -> ToolError {
+        let delivered = copier.checkpoint_after_failure();
+        let mut saved = self.commit(&delivered);
+        if !matches!(failure.kind, ToolErrorKind::TargetTruncated) {
+            return if matches!(failure.kind, ToolErrorKind::TargetDeleted) { failure.hint(RESTART_HINT) } else { failure };
+        }
+        // The next run can learn of the truncation only from this checkpoint.
+        let is_worth_a_try = |saved: &Result<_, ToolError>| {
+            self.options.follows && !cancellation.is_cancelled() && saved.as_ref().is_err_and(ToolError::is_retriable)
+        };
+        if is_worth_a_try(&saved) {
+            self.reporter.warn(&format!("{failure}; waiting for the source cluster to checkpoint the loss"));
+        }
+        while is_worth_a_try(&saved) {
+            self.from.wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT).await });
+            saved = self.commit(&delivered);
+        }
+        match saved {
+            Ok(_) => failure.hint(RESTART_HINT),
+            Err(error) => {
+                let reset =
+                    format!("klog group reset{} {} -t TOPIC:PARTITION --to earliest", self.options.source_args, shell_quote(&self.name));
+                failure.hint(format!("cannot checkpoint the loss ({error:#}); the next run skips the lost records unless you run: {reset}"))
+            }
+        }
+    }
+
+    /// Commits checkpoints, removes deleted topics and syncs groups. With `select`, also discovers new topics.
+    fn checkpoint(
+        &self,
+        copier: &mut Copier<'_>,
+        checkpoints: &mut Checkpoints,
+        synced: &mut BTreeSet<String>,
+        select: Option<TopicSelector<'_>>,
+    ) -> Result<(), ToolError> {
+        const DELETED: &str = "deleted in the source";
+        const LOST: &str = "deleted or recreated in the target, mirroring again from the beginning";
+        let lost = |topic: &TopicName| target_deleted(topic).hint(RESTART_HINT);
+        copier.purge_removed();
+        copier.refresh_targets(offsets::BEST_EFFORT_TIMEOUT);
+        let deleted_topics = copier.take_deleted();
+        let before = copier.partitions();
+        self.remove_topics(copier, checkpoints, &deleted_topics, DELETED, source_deleted)?;
+        self.remove_topics(copier, checkpoints, &copier.topics_with_deleted_target(), LOST, lost)?;
+        let deleted_topics = if select.is_some() { self.commit_with_timeout(checkpoints) } else { self.commit(checkpoints) }?;
+        self.remove_topics(copier, checkpoints, &deleted_topics, DELETED, source_deleted)?;
+        let groups = self.sync_groups(checkpoints, synced);
+        // Do not add these again yet: another broker may still list a topic that was just deleted.
+        let left: BTreeSet<TopicName> = (&before - &copier.partitions()).into_iter().map(|tp| tp.topic).collect();
+        let discovered = select.map_or(Ok(()), |select| self.discover_partitions(copier, select, &left));
+        // Discovery may have recreated the target of a topic that gained partitions. That topic must restart from the beginning.
+        self.remove_topics(copier, checkpoints, &copier.topics_with_deleted_target(), LOST, lost)?;
+        discovered.and(groups)
+    }
+
+    /// In follow mode, stops copying these topics and reports `why`. Otherwise fails.
+    fn remove_topics(
+        &self,
+        copier: &mut Copier<'_>,
+        checkpoints: &mut Checkpoints,
+        topics: &BTreeSet<TopicName>,
+        why: &str,
+        failure: impl Fn(&TopicName) -> ToolError,
+    ) -> Result<(), ToolError> {
+        let Some(first) = topics.first() else { return Ok(()) };
+        let mut left: Checkpoints = checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect();
+        if !self.options.follows {
+            // Avoid duplicates in the other topics.
+            drop(self.commit(checkpoints));
+            return Err(failure(first));
+        }
+        copier.remove_topics(topics);
+        // A topic recreated with fewer partitions is also removed. It resumes from this commit, so write nothing more until then.
+        if let Ok(now) = self.from.wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned())))) {
+            left.retain(|tp, (_, offset_map)| {
+                now.topics.get(&tp.topic).is_some_and(|topic| topic.id.is_some() && topic.id == offset_map.topic)
+            });
+            copier.stop_writing_current(&now);
+            drop(self.commit(&left));
+        }
+        self.stop_syncing_configs(topics);
+        self.reporter.info(&format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
+        Ok(())
+    }
+
+    /// Commits checkpoints in the source. Returns the topics that no longer exist there.
+    fn commit(&self, checkpoints: &Checkpoints) -> Result<BTreeSet<TopicName>, ToolError> {
+        self.from.wait(self.commit_async(checkpoints))
+    }
+
+    /// Like [`Self::commit`], limited to [`CHECKPOINT_TIMEOUT`].
+    fn commit_with_timeout(&self, checkpoints: &Checkpoints) -> Result<BTreeSet<TopicName>, ToolError> {
+        let late = |_| {
+            let failure = format!("cannot commit the mirror's offsets in the source within {} s", CHECKPOINT_TIMEOUT.as_secs());
+            ClientError::broker(&self.name, ErrorCode::RequestTimedOut, Some(failure))
+        };
+        self.from.wait(async { tokio::time::timeout(CHECKPOINT_TIMEOUT, self.commit_async(checkpoints)).await }).map_err(late)?
+    }
+
+    /// The async form of [`Self::commit`].
+    async fn commit_async(&self, checkpoints: &Checkpoints) -> Result<BTreeSet<TopicName>, ToolError> {
+        let offset = |(tp, (at, offset_map)): (&TopicPartition, &(Offset, OffsetMap))| {
+            (tp.clone(), CommittedOffset { metadata: offset_map.encode(METADATA_BYTES_MAX), ..CommittedOffset::at(*at) })
+        };
+        let offsets: Vec<(TopicPartition, CommittedOffset)> = checkpoints.iter().map(offset).collect();
+        let mut deleted_topics = BTreeSet::new();
+        if offsets.is_empty() {
+            return Ok(deleted_topics);
+        }
+        for (tp, outcome) in self.from.client.admin().commit_group_offsets(&self.name, &offsets, Some(CHECKPOINT_RETENTION)).await? {
+            match outcome {
+                Err(error) if is_unknown_topic(&error) => {
+                    deleted_topics.insert(tp.topic);
+                }
+                outcome => outcome.with_context(|| format!("cannot commit the mirror's offset for {tp}"))?,
+            }
+        }
+        Ok(deleted_topics)
+    }
+}
+
+/// Fails if source and target are the same cluster. Topic ids are compared too, because clusters started from one container image share a
+/// cluster id.
+pub fn require_distinct_clusters(source: &Cluster, target: &Cluster) -> Result<(), ToolError> {
+    let is_on_both = |topic: &TopicInfo| target.topics.get(&topic.name).is_some_and(|existing| existing.id == topic.id);
+    if source.id.is_some() && source.id == target.id && (source.topics.is_empty() || source.topics.values().any(is_on_both)) {
+        return Err(ToolError::invalid("source and target are the same cluster").hint("use 'klog topic copy' to copy within a cluster"));
+    }
+    Ok(())
+}
+
+/// Routes each partition to the same topic name and partition number.
+fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
+    topics.iter().map(|topic| (topic.name.clone(), Route { to: topic.name.clone(), keeps_partitions: true })).collect()
+}
+
+fn is_unknown_topic(error: &ClientError) -> bool {
+    let by_code = matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
+    // A partition disappears only if its topic was recreated.
+    by_code || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
+}
+
+/// Returns whether the target might accept the record with different topic configs.
+fn is_rejected_by_config(error: &ToolError) -> bool {
+    use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
+    let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind else { return false };
+    matches!(cause.code(), Some(MessageTooLarge | RecordListTooLarge | InvalidRecord | InvalidTimestamp))
+}
+
+fn source_deleted(topic: &TopicName) -> ToolError {
+    ToolError::new(ToolErrorKind::SourceDeleted, format!("topic '{topic}' was deleted in the source while mirroring"))
+}

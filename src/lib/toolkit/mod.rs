@@ -1,0 +1,25 @@
+//! Building blocks for tools that work against any Kafka cluster: record formats, config files, lag, reassignment and mirroring.
+//!
+//! **Unstable.** This module is public only so that the `klog` binary can use it. Anything in it may change in any release.
+//!
+//! The toolkit does not parse arguments, print or exit. It returns [`ToolError`] and sends diagnostics to a [`Reporter`].
+
+mod cancellation;
+pub mod copy;
+mod endpoint;
+mod error;
+pub mod format;
+pub mod lag;
+pub mod listeners;
+pub mod mirror;
+pub mod offsets;
+pub mod properties;
+pub mod reassignment;
+mod reporter;
+pub mod retention;
+pub mod topic_config;
+
+pub use cancellation::CancellationToken;
+pub use endpoint::Endpoint;
+pub use error::{ToolError, ToolErrorKind};
+pub use reporter::Reporter;

@@ -1,0 +1,128 @@
+//! Resolves config provider variables such as `${env:PASSWORD}` (KIP-421).
+//!
+//! As in Kafka, a variable whose provider is not listed in `config.providers` is plain text.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::config::{items, text};
+use crate::toolkit::properties::{self, Property};
+
+/// The key that lists providers, and the prefix of their class and parameter keys.
+pub const PROVIDERS: &str = "config.providers";
+
+/// The declared providers, each with its class if one is set.
+#[derive(Debug)]
+pub struct Providers(BTreeMap<String, Option<String>>);
+
+impl Providers {
+    /// Removes the provider declarations from `entries`. Parameters are ignored: they only restrict variables from untrusted sources.
+    pub fn take_from(entries: &mut Vec<Property>) -> Providers {
+        let is_ours = |entry: &mut Property| entry.key.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        let declared: BTreeMap<String, String> = entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect();
+        let names = declared.get(PROVIDERS).into_iter().flat_map(|names| items(names));
+        Providers(names.map(|name| (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())).collect())
+    }
+
+    /// Substitutes each `${PROVIDER:KEY}` and `${PROVIDER:PATH:KEY}`, without recursion.
+    ///
+    /// Fails if a variable cannot be resolved. Kafka keeps the literal text instead, which makes a guessable password.
+    pub fn resolve(&self, value: &str) -> Result<String, String> {
+        let (mut whole, mut rest) = (String::new(), value);
+        while let Some((before, after)) = rest.split_once("${")
+            && let Some((variable, behind)) = after.split_once('}')
+        {
+            whole += before;
+            let Some(provided) = self.provided(variable) else {
+                whole += "${";
+                rest = after;
+                continue;
+            };
+            // If the `}` is missing, the variable extends into the following text, which may be a password.
+            let shown = variable.split(['"', '\'', ' ']).next().unwrap_or_default();
+            whole += &provided.map_err(|why| format!("${{{shown}}}: {why}"))?;
+            rest = behind;
+        }
+        Ok((whole + rest).trim_ascii().to_owned())
+    }
+
+    /// Returns whether `value` has a variable whose provider is not declared.
+    pub fn has_unknown_provider(&self, value: &str) -> bool {
+        let mut names = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
+        names.any(|name| !self.0.contains_key(name))
+    }
+
+    /// Resolves one variable. Returns `None` if its provider is not declared.
+    fn provided(&self, variable: &str) -> Option<Result<String, String>> {
+        let (name, rest) = variable.split_once(':')?;
+        let Some(class) = self.0.get(name)? else { return Some(Err(format!("{PROVIDERS}.{name}.class is not set"))) };
+        let (path, key) = rest.split_once(':').unwrap_or(("", rest));
+        Some(match (class.rsplit('.').next(), path) {
+            (Some("EnvVarConfigProvider"), "") => variable_of(key),
+            (Some("EnvVarConfigProvider"), _) => Err(format!("EnvVarConfigProvider takes no path: use ${{{name}:VARIABLE}}")),
+            (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => Err(format!("missing path: use ${{{name}:PATH:KEY}}")),
+            (Some("FileConfigProvider"), _) => property(path, key),
+            (Some("DirectoryConfigProvider"), _) => file_in(path, key),
+            (_, _) => {
+                Err("unsupported provider class: expected EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider".to_owned())
+            }
+        })
+    }
+}
+
+fn variable_of(key: &str) -> Result<String, String> {
+    // `VarError` would reveal a value that is not UTF-8.
+    std::env::var(key).map_err(|_| "the environment variable is not set, or is not valid UTF-8".to_owned())
+}
+
+fn file_in(directory: &str, name: &str) -> Result<String, String> {
+    let text = text::read(Path::new(directory).join(name)).map_err(|error| error.to_string())?;
+    // A trailing newline is not part of the secret.
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn property(path: &str, key: &str) -> Result<String, String> {
+    let entries = properties::read(path).map_err(|error| error.to_string())?;
+    entries.into_iter().find(|entry| entry.key == key).map(|entry| entry.value).ok_or_else(|| "the file has no such key".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_stand_for_what_their_providers_have() {
+        let directory = tempfile::tempdir().expect("a folder");
+        let at = directory.path().display().to_string();
+        let declared = "config.providers=e, f,d,vault,bare\nconfig.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+            config.providers.f.class=FileConfigProvider\nconfig.providers.f.param.allowed.paths=/\nconfig.providers.d.class=DirectoryConfigProvider
+            config.providers.vault.class=com.example.Vault\nconfig.providers.unnamed.class=FileConfigProvider\nconfig.providersx=1";
+        for (name, text) in [("said", declared), ("secrets", "a=1\nb = ${e:PATH}"), ("one", "s3cret\n")] {
+            std::fs::write(directory.path().join(name), text).expect("writes");
+        }
+        let mut entries = properties::read(directory.path().join("said")).expect("reads");
+        let providers = Providers::take_from(&mut entries);
+        assert_eq!(entries.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>(), ["config.providersx"]);
+        for (value, expected) in [
+            ("${e:PATH}", Ok(std::env::var("PATH").expect("is set").as_str())),
+            ("x=\"${f:AT/secrets:a}\" ${f:AT/secrets:b}!", Ok("x=\"1\" ${e:PATH}!")),
+            ("<${d:AT:one}>", Ok("<s3cret>")),
+            ("a=\"${e:U\" password=\"s3cret\" b=\"${e:B}\"", Err("${e:U}: ")),
+            ("$ ${ ${e} ${unnamed:a:b} ${${f:AT/secrets:a}} ${e:", Ok("$ ${ ${e} ${unnamed:a:b} ${1} ${e:")),
+            ("${e:KLOG_NOT_SET}", Err("${e:KLOG_NOT_SET}: the environment variable is not set")),
+            ("${e:a:b}", Err("use ${e:VARIABLE}")),
+            ("${f:a}", Err("use ${f:PATH:KEY}")),
+            ("${f:AT/secrets:c}", Err("no such key")),
+            ("${f:AT/none:a}", Err("No such file")),
+            ("${d:AT:none}", Err("No such file")),
+            ("${vault:a:b}", Err("unsupported provider class")),
+            ("${bare:a}", Err("config.providers.bare.class is not set")),
+        ] {
+            match (providers.resolve(&value.replace("AT/", &format!("{at}/")).replace(":AT:", &format!(":{at}:"))), expected) {
+                (Ok(got), Ok(expected)) => assert_eq!(got, expected),
+                (Err(got), Err(expected)) => assert!(got.contains(expected), "{got}"),
+                (got, _) => panic!("{value}: {got:?}"),
+            }
+        }
+    }
+}
