@@ -5321,7 +5321,7 @@ else
     complete -F _klog -o bashdefault -o default klog
 fi
 
-# Names that there are now.
+# Complete topic, group, profile and cluster names.
 _klog_live() {
     local program="${1##*/}" head="${COMP_LINE:0:COMP_POINT}" quote="" word piece names="" name
     local -a before line verb=()

@@ -103,7 +103,7 @@ fn who_takes_the_only_replica_away_is_told() {
         until(away, LONG, || {
             let said = place.cluster(&format!("{away} 3")).good().stderr;
             place.cluster(&format!("{back} 3")).good();
-            said.contains("partitions of 'single' and of 1 other topic have no replica").then_some(())
+            said.contains("partitions of 'single' and 1 other topic have no replica").then_some(())
         });
     }
     assert_eq!(place.cluster("kill 2").good().stderr, "");

@@ -109,7 +109,7 @@ fn the_last_records_are_those_of_all_partitions_by_time() {
     for (arguments, told) in [
         (&["--tail", "2", "-o", "end"][..], "--tail with -o"),
         (&["--tail", "2", "-g", "g"], "--tail with -g"),
-        (&["--tail", "x"], "--tail x"),
+        (&["--tail", "x"], "invalid --tail 'x'"),
         (&["--tail", "9999999"], "is limited to"),
         (&["--order", "offset"], "--order"),
     ] {

@@ -140,7 +140,7 @@ fn names_do_not_command_the_terminal() {
     list.shows("[2Jwiped");
     list.ends();
     let missing = klog(&node, "group describe \"$(printf '\\033[2Jmissing')\"");
-    missing.shows(r"no group '\x1b[2Jmissing'");
+    missing.shows(r"group '\x1b[2Jmissing' does not exist");
     assert_eq!(missing.ended(), Some(1));
 }
 
