@@ -242,6 +242,32 @@ fn partitions_are_made_at_the_rate_of_a_quota() {
 }
 
 #[test]
+fn errors_name_the_credentials_to_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let authorizer = "authorizer.class.name=StandardAuthorizer";
+    let arguments = ["--set", "sasl.enabled.mechanisms=PLAIN", "--set", authorizer, "--first-user", "admin"];
+    let node = Node::open_with(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
+    let brokers = format!("SASL_PLAINTEXT://{}", node.address());
+    // KLOG_SASL_PASSWORD, arguments, exit code, part of stderr.
+    for (password, line, code, expected) in [
+        ("s3cret", "user create alice -X sasl.mechanism=PLAIN -X sasl.username=admin", 0, ""),
+        ("", "profile set alice -X sasl.mechanism=PLAIN -X sasl.username=alice -X sasl.password=saved", 0, ""),
+        ("", "topic create t --profile alice", 1, "--profile ADMIN create describe --user NAME"),
+        ("wrong", "topic list --profile alice", 1, "KLOG_SASL_PASSWORD overrode"),
+        ("saved", "topic list --profile alice -X sasl.password=wrong", 1, "set the credentials"),
+        ("", "topic list -X sasl.mechanism=PLAIN -X sasl.username=alice", 1, "sasl.password is not set"),
+        ("", "topic list -X sasl.mechanism=PLAIN", 2, "set sasl.username and sasl.password\n"),
+        ("saved", "topic list -X sasl.username=alice", 2, "set sasl.mechanism\n"),
+    ] {
+        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.env("XDG_CONFIG_HOME", dir.path()).env("KLOG_NEW_PASSWORD", "saved").env("KLOG_SASL_PASSWORD", password);
+        let output = command.args(line.split(' ')).args(["-b", brokers.as_str()]).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && stderr.contains(expected), "{line}: {output:?}");
+    }
+}
+
+#[test]
 fn clients_log_in() {
     let folder = tempfile::tempdir().unwrap();
     let all = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";

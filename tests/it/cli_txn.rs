@@ -257,7 +257,7 @@ fn open_transactions_are_aborted_by_their_ids() {
     let node = Node::start();
     ok(&node, &["topic", "create", "open"], b"");
     let (child, stdin) = writer(&node, "open", "o");
-    fails(&klog(&node, &["txn", "abort", "o"], b""), 1, &["Cannot prompt without a terminal"]);
+    fails(&klog(&node, &["txn", "abort", "o"], b""), 1, &["confirmation is required"]);
     assert!(text(&node, &["txn", "abort", "o", "--dry-run"]).contains("would be aborted"));
     let output = klog(&node, &["txn", "abort", "o", "nobody", "-y"], b"");
     fails(&output, 1, &["transactional id 'nobody'", "klog txn list"]);

@@ -65,6 +65,21 @@ pub fn is_empty(folder: &Path) -> bool {
 }
 
 #[test]
+fn sasl_is_referred_to_serve() {
+    let place = Place::new();
+    place.cluster("up -d -n 1 --port auto --set sasl.enabled.mechanisms=PLAIN").bad(1, &["local clusters have no --first-user"]);
+}
+
+#[test]
+fn several_nodes_are_named_in_the_plural() {
+    let place = Place::new();
+    for (line, expected) in [("up -d -n 2 --port auto", "nodes 1,2 started"), ("up -d", "(nodes 1,2)"), ("down", ": nodes ")] {
+        let output = place.cluster(line).good();
+        assert!(output.stderr.contains(expected), "{output:?}");
+    }
+}
+
+#[test]
 fn up_twice_says_that_it_runs() {
     let place = Place::new();
     let first = place.cluster("up -d -n 1 --port auto").good();

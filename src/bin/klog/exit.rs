@@ -9,14 +9,19 @@ mod toolkit;
 
 use std::fmt;
 use std::io;
+use std::sync::OnceLock;
 
 use klog::client::{ApiKey, CONSUMER_PROTOCOL, ClientError, ConfigError, ErrorCode};
+use klog::config::{Scope, keys};
 use klog::toolkit::ToolError;
 use serde_json::{Value, json};
 
 /// What to do where no broker is.
 const HOW_TO_START: &str =
     "start a broker with 'klog serve' or a local cluster with 'klog cluster up', or connect to other brokers with -b HOST:PORT";
+
+/// The hint for rejected credentials, if the password is missing or was overridden. The client's error does not carry that.
+pub static PASSWORD_HINT: OnceLock<&str> = OnceLock::new();
 
 /// A failure with its reason and what to do about it.
 #[derive(Debug)]
@@ -153,6 +158,8 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
             "check sasl.oauthbearer.client.id, .client.secret and .scope; some providers also require .header.urlencode=true"
         } else if reason.contains("the token") {
             "the token has expired, has the wrong sasl.oauthbearer.scope, or needs sasl.oauthbearer.extensions; see the broker log"
+        } else if let Some(&hint) = PASSWORD_HINT.get().filter(|_| reason.contains("credentials") || reason.contains("password")) {
+            hint
         } else {
             "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and KLOG_SASL_PASSWORD"
         }),
@@ -169,7 +176,8 @@ pub fn of_client(error: &ClientError, message: String) -> Failure {
             let failure = failed(code.name());
             // For a batch behind one that it has refused klog borrows a code.
             let hint = hint_of_code(*code).filter(|_| !message.as_ref().is_some_and(|text| text.contains("an earlier batch")));
-            match rights::hint(*code).or(hint.map(str::to_owned)) {
+            let of_config = message.as_deref().filter(|_| *code == ErrorCode::InvalidConfig).and_then(hint_of_config);
+            match rights::hint(*code).or(of_config).or(hint.map(str::to_owned)) {
                 Some(hint) => failure.hint(hint),
                 None => failure,
             }
@@ -219,6 +227,23 @@ fn of_property(error: &ConfigError, message: String) -> Failure {
         ConfigError::Unknown { .. } => Failure::usage(message).hint("see 'klog profile properties' for the supported properties"),
         ConfigError::BadValue { .. } => Failure::usage(message),
     }
+}
+
+/// Recognizes common mistakes in the message of an `INVALID_CONFIG` error.
+fn hint_of_config(message: &str) -> Option<String> {
+    if let Some(name) = message.strip_prefix("Unknown broker config name: ") {
+        let is_topic_config = keys(Scope::Topic).any(|key| key.name == name);
+        return is_topic_config.then(|| format!("{name} is a topic config: use 'klog topic config set TOPIC {name}=VALUE'"));
+    }
+    let (value, rest) = message.strip_prefix("Invalid value ")?.split_once(" for configuration ")?;
+    let hint = if value.contains(',') && value.contains('=') {
+        "commas do not separate configs: pass each KEY=VALUE as its own argument, repeating the flag if there is one (-c a=1 -c b=2)"
+    } else if rest.contains(".ms: Not a number") && value.contains(char::is_alphabetic) {
+        "the value is in milliseconds, without a unit: 1 hour is 3600000 and 7 days is 604800000"
+    } else {
+        return None;
+    };
+    Some(hint.to_owned())
 }
 
 /// What to do where a broker is there, and the reason for which it was not reached has these words.

@@ -242,8 +242,11 @@ impl Talk {
             return Ok(());
         }
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-            return Err(Failure::failed("unconfirmed", format!("{question} Cannot prompt without a terminal"))
-                .hint("use -y to confirm, or --dry-run to preview"));
+            return Err(Failure::failed(
+                "unconfirmed",
+                format!("{question} Nothing was changed: confirmation is required, and klog cannot prompt without a terminal"),
+            )
+            .hint("use -y to confirm, or --dry-run to preview"));
         }
         let _ = io::stdout().flush();
         // What was typed or pasted before the question stood there is no answer to it.

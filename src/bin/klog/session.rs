@@ -390,6 +390,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     let as_written = ClientConfig::new(&format!("{},{in_profile}", named.brokers)).security;
     client.security.tls |= as_written.tls;
     client.security.login |= as_written.login;
+    let saved_password = client.security.password.reveal().to_owned();
     for (key, value) in password.as_deref().map(|password| ("sasl.password", password)).iter().chain(own.needs) {
         client.set(key, value)?;
     }
@@ -398,6 +399,14 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
             return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
         client.set(key, value)?;
+    }
+    if client.security.login && !client.security.username.is_empty() {
+        let used = client.security.password.reveal();
+        if used.is_empty() {
+            let _ = exit::PASSWORD_HINT.set("sasl.password is not set: pass the password in KLOG_SASL_PASSWORD");
+        } else if password.as_deref() == Some(used) && !saved_password.is_empty() && saved_password != used {
+            let _ = exit::PASSWORD_HINT.set("KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to use that one");
+        }
     }
     // It holds for acks that come behind it, too: who has asked for it is not to lose it without a word.
     if let Some(wanted) = property(matches, IDEMPOTENCE) {

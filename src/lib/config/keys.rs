@@ -135,7 +135,7 @@ pub static KEYS: &[Key] = table! {
     Topic "message.timestamp.type" Text = "CreateTime", STAMPS, live < "log.message.timestamp.type"; "Whether record timestamps come from the producer (CreateTime) or the broker (LogAppendTime)."
     Topic "min.cleanable.dirty.ratio" Double = "0.5", Rule::Fraction, live < "log.cleaner.min.cleanable.ratio"; "Fraction of a log that must be uncompacted before compaction runs again."
     Topic "min.compaction.lag.ms" Long = "0", FROM_0, live < "log.cleaner.min.compaction.lag.ms"; "Minimum time before a record becomes eligible for compaction, in milliseconds."
-    Topic "min.insync.replicas" Int = "1", FROM_1, live < "min.insync.replicas"; "Minimum ISR size for a write with acks=all to succeed."
+    Topic "min.insync.replicas" Int = "1", FROM_1, live < "min.insync.replicas"; "Minimum ISR size for a write with acks=all to succeed, capped at the replication factor."
     Topic "preallocate" Boolean = "false", ANY, live < "log.preallocate"; "Whether to allocate a segment's full size when it is created. Ignored. klog allocates space incrementally."
     Topic "remote.log.copy.disable" Boolean = "false", ANY, live; "Whether a tiered topic stops uploading segments. Ignored. klog does not support tiered storage."
     Topic "remote.log.delete.on.disable" Boolean = "false", ANY, live; "Whether remote data is deleted when tiering is disabled. Ignored. klog does not support tiered storage."

@@ -186,10 +186,10 @@ pub const ACL: Verb = Verb {
             about: "Add ACLs that allow or deny operations",
             more: "Adds one ACL for each combination of user, resource and operation that is valid for the resource. For example, 'read \
                    --topic orders --group billing' adds two ACLs per user.",
-            examples: &[(
-                "klog acl add all --user '*' --topic secret --deny --from 10.0.0.7",
-                "Deny all access to a topic from one IP address",
-            )],
+            examples: &[
+                ("klog acl add read --user alice --topic orders --group billing", "Allow alice to consume 'orders' in the group 'billing'"),
+                ("klog acl add all --user '*' --topic secret --deny --from 10.0.0.7", "Deny all access to a topic from one IP address"),
+            ],
             flags: &[
                 OPERATION.required(),
                 WHO,

@@ -138,6 +138,11 @@ pub fn use_it(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         file.current = wanted.map(str::to_owned);
         Ok(())
     })?;
+    if let (Some(name), Ok(brokers)) = (wanted, std::env::var("KLOG_BROKERS"))
+        && Profiles::read()?.profiles.get(name).is_some_and(|profile| !session::is_of(&brokers, profile))
+    {
+        talk.warn(format!("KLOG_BROKERS={brokers} overrides profile '{name}'; unset it to use the profile"));
+    }
     done(wanted.unwrap_or("-"), "current", talk)
 }
 

@@ -12,6 +12,12 @@ static ABOUT: OnceLock<About> = OnceLock::new();
 /// The flags by which a person has named the brokers, each behind a blank.
 static TYPED: OnceLock<String> = OnceLock::new();
 
+/// [`TYPED`] with placeholders for the profile and the file, which hold the credentials of the denied user.
+static TYPED_FOR_ADMIN: OnceLock<String> = OnceLock::new();
+
+/// Introduces a command that another user must run.
+pub const ASK_ADMIN: &str = "ask an administrator to run";
+
 /// Told by the table of verbs, which knows every verb and so cannot be known by what they all use.
 static VERB_AT: OnceLock<VerbAt> = OnceLock::new();
 
@@ -52,9 +58,12 @@ pub fn is_about(home: &Home, typed: Option<&str>, usual_brokers: fn() -> Option<
 
 /// From here on advice is about the brokers that a person named by `-b`, `--profile` or `-F`. Properties are not repeated: they may be secrets.
 pub fn is_at(brokers: Option<&str>, profile: Option<&str>, file: Option<&str>) {
-    let flags: String = [flag("-b", brokers), flag("--profile", profile), flag("-F", file)].concat();
+    let flags_with =
+        |profile: Option<&str>, file: Option<&str>| [flag("-b", brokers), flag("--profile", profile), flag("-F", file)].concat();
+    let flags: String = flags_with(profile, file);
     if !flags.is_empty() {
         TYPED.get_or_init(|| flags);
+        TYPED_FOR_ADMIN.get_or_init(|| flags_with(profile.and(Some("ADMIN")), file.and(Some("ADMIN.properties"))));
     }
 }
 
@@ -67,6 +76,7 @@ pub fn is_aimed() -> bool {
 pub fn aimed(text: &str) -> String {
     let Some(verb_at) = VERB_AT.get().filter(|_| text.contains("klog ")) else { return text.to_owned() };
     let about = ABOUT.get();
+    let typed = if text.contains(ASK_ADMIN) { &TYPED_FOR_ADMIN } else { &TYPED };
     let of_local = || {
         let brokers = about.and_then(|about| about.home.read().ok().flatten()).map(|state| state.brokers());
         flag("-b", brokers.filter(|brokers| about.and_then(|about| (about.usual_brokers)()).as_ref() != Some(brokers)).as_deref())
@@ -75,7 +85,7 @@ pub fn aimed(text: &str) -> String {
         text,
         *verb_at,
         &flag("--name", about.and_then(|about| about.name.as_deref())),
-        &TYPED.get().cloned().unwrap_or_else(of_local),
+        &typed.get().cloned().unwrap_or_else(of_local),
     )
 }
 

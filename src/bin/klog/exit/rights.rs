@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 
 use klog::client::ErrorCode;
 
+use super::advice::ASK_ADMIN;
+
 /// A static, because errors know nothing of the verb that meets them.
 static NEEDED: OnceLock<Needs> = OnceLock::new();
 
@@ -84,7 +86,7 @@ pub fn hint(code: ErrorCode) -> Option<String> {
         Kind::Txn => ("--txn-id ID", ""),
         Kind::Cluster => ("--cluster", ""),
     };
-    Some(format!("ask an administrator to run 'klog acl add {operations} --user NAME {what}'{more}"))
+    Some(format!("{ASK_ADMIN} 'klog acl add {operations} --user NAME {what}'{more}"))
 }
 
 #[cfg(test)]

@@ -68,6 +68,12 @@ pub fn count_of(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
+/// Formats node ids as "node 1" or "nodes 1,2".
+pub fn nodes_of(ids: impl IntoIterator<Item = impl ToString>) -> String {
+    let list = list_of(ids);
+    format!("node{} {list}", if list.contains(',') { "s" } else { "" })
+}
+
 /// Bytes as a person reads them.
 pub fn size_of(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];

@@ -91,9 +91,19 @@ async fn proof(config: &SecurityConfig, tokens: &Arc<Tokens>) -> Result<Proof, C
         (Some(LoginMechanism::OAuthBearer), _) => tokens.get(config).await.map(Proof::Token),
         (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => Ok(Proof::Plain),
         (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => Ok(Proof::Scram(mechanism)),
-        (Some(LoginMechanism::Password(_)), true) | (None, _) => {
-            Err(ClientError::Usage("security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and sasl.password"))
-        }
+        (Some(LoginMechanism::Password(_)), true) | (None, _) => Err(ClientError::Usage(missing_properties(config))),
+    }
+}
+
+/// Names the properties to set, given that the mechanism or the username is missing.
+fn missing_properties(config: &SecurityConfig) -> &'static str {
+    match (config.mechanism.is_none(), config.username.is_empty(), config.password.reveal().is_empty()) {
+        (true, true, true) => "security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and sasl.password",
+        (true, true, false) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.username",
+        (true, false, true) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.password",
+        (true, false, false) => "security.protocol requires SASL credentials: set sasl.mechanism",
+        (false, _, true) => "security.protocol requires SASL credentials: set sasl.username and sasl.password",
+        (false, _, false) => "security.protocol requires SASL credentials: set sasl.username",
     }
 }
 

@@ -10,7 +10,7 @@ use super::status::word_of;
 use super::{failure, home, interruptible, runtime};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::output::report::{Report, list_of};
+use crate::output::report::{Report, nodes_of};
 
 /// Stops all nodes.
 pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -29,7 +29,7 @@ pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     match ids.is_empty() {
         true => talk.note(format!("cluster '{name}' is not running")),
-        false => talk.note(format!("cluster '{name}': node {} stopped; data is kept until you run 'klog cluster rm'", list_of(ids))),
+        false => talk.note(format!("cluster '{name}': {} stopped; data is kept until you run 'klog cluster rm'", nodes_of(ids))),
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{failure, home, interruptible, interruptible_by, node_ids, program, runtime, unless_kept};
 use crate::exit::Failure;
 use crate::output::Talk;
-use crate::output::report::{Report, count_of, list_of};
+use crate::output::report::{Report, count_of, nodes_of};
 use crate::process::signals;
 
 /// How long a rolling restart waits until no partition lacks a replica.
@@ -219,7 +219,7 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let mut all_take_records = true;
         let turns = if rolling { in_turn(cluster.state(), &ids)? } else { vec![ids.clone()] };
         for ids in turns {
-            let what = format!("restarting node {}", list_of(&ids));
+            let what = format!("restarting {}", nodes_of(&ids));
             let lives = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
             let lived: Vec<BrokerId> = ids.iter().copied().filter(lives).collect();
             let (stopped, readiness) = match interruptible_by(&mut ends, talk, &what, cluster.restart(&ids, &program)).await {

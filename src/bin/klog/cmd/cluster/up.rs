@@ -20,7 +20,7 @@ use super::{count, failure, interruptible_by, nodes, program, runtime, settings,
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent, advice};
 use crate::flags::{text, texts};
-use crate::output::report::list_of;
+use crate::output::report::{list_of, nodes_of};
 use crate::output::{Talk, is_in_background};
 use crate::process::signals;
 use crate::session::usual_brokers;
@@ -163,22 +163,24 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
                 Readiness::TakesRecords => format!(", accepting records after {} ms", took.as_millis()),
                 Readiness::Hindered | Readiness::NotAwaited => String::new(),
             };
-            talk.note(format!("cluster '{name}': node {} started{acknowledged}", list_of(ids)));
+            talk.note(format!("cluster '{name}': {} started{acknowledged}", nodes_of(ids)));
             nodes::tell(*readiness, talk);
         }
         Came::Already { found, paused } => {
             if *found {
                 talk.warn(format!("the state file of cluster '{name}' was missing and has been rebuilt from the running nodes"));
             }
-            talk.note(format!("cluster '{name}' is already running (node {})", list_of(state.ids())));
+            talk.note(format!("cluster '{name}' is already running ({})", nodes_of(state.ids())));
             if !paused.is_empty() {
-                talk.warn(format!("node {} is paused; run 'klog cluster resume {}'", list_of(paused), list_of(paused).replace(',', " ")));
+                let are = if paused.len() == 1 { "is" } else { "are" };
+                talk.warn(format!("{} {are} paused; run 'klog cluster resume {}'", nodes_of(paused), list_of(paused).replace(',', " ")));
             }
         }
     }
     if !outdated.is_empty() {
-        let nodes = list_of(outdated);
-        talk.warn(format!("node {nodes} is still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
+        let are = if outdated.len() == 1 { "is" } else { "are" };
+        let nodes = nodes_of(outdated);
+        talk.warn(format!("{nodes} {are} still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
     }
     let started = match came {
         Came::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),

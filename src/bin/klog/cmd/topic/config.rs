@@ -93,11 +93,16 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
         let (was, now) =
             (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
-        if now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was)) {
-            talk.note(format!("topic '{topic}' may soon delete records that it retained with {name}={was}"));
+        if !is_inactive(&entries, &name) && now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was)) {
+            talk.note(format!("this change may soon delete existing records of topic '{topic}' ({name} was {was})"));
         }
     }
     show(&entries, talk, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
+}
+
+/// Returns whether `name` is a retention limit on a compact-only topic, which ignores it.
+fn is_inactive(entries: &[ConfigEntry], name: &str) -> bool {
+    name.starts_with("retention.") && policy_of(entries) == "compact"
 }
 
 /// Shows what these settings are, and would be.
@@ -109,8 +114,12 @@ fn show_plan(entries: &[ConfigEntry], talk: Talk, topic: &str, changes: &[AlterC
             continue;
         };
         let (to, mut object) = (value_after(entry, &change.op), config_json(entry));
-        if may_retain_less(policy_of(entries), entry, &change.op) {
-            talk.note(format!("topic '{topic}' might delete records that it retains with {}={}", entry.name, value_of(entry)));
+        if !is_inactive(entries, &entry.name) && may_retain_less(policy_of(entries), entry, &change.op) {
+            talk.note(format!(
+                "this change might delete existing records of topic '{topic}' ({} is currently {})",
+                entry.name,
+                value_of(entry)
+            ));
         }
         object["to"] = json!(to);
         let to = to.unwrap_or_else(|| "(the brokers')".to_owned());

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::hanging::{HIDDEN, Known, some_are_hidden, still_open};
 use crate::exit::Failure;
+use crate::exit::advice::ASK_ADMIN;
 use crate::exit::advice::word;
 use crate::flags::{names, number, text};
 use crate::output::Talk;
@@ -113,7 +114,7 @@ fn hanging(tp: &TopicPartition, offset: Offset, matches: &ArgMatches, talk: Talk
     // A healthy one would be committed in its other partitions, and not in this one.
     if some_are_hidden(&session)? {
         let failure = Failure::failed("not_known_to_hang", format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN}"));
-        return Err(failure.hint("ask an administrator to run: klog acl add describe --user NAME --txn-id '*'").into());
+        return Err(failure.hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'")).into());
     }
     let mut report = Report::new(talk, "transactions", &["topic", "partition", "producer", "open from", "result"]);
     let row =
