@@ -34,34 +34,34 @@ fn header(key: i16, version: i16, correlation_id: i32, flexible: bool) -> Vec<u8
     frame
 }
 
-/// (client, key, versions that it uses without looking or needs at least one of): P1-P6. A key that a client needs must be there.
+/// (client, key, versions that it uses without looking or needs at least one of). A key that a client needs must be there.
 const NEEDED: &[(&str, ApiKey, &[i16])] = &[
-    ("librdkafka < 2.6 before it compresses (P1)", ApiKey::Produce, &[0, 7]),
-    ("librdkafka, message format 2 (P2)", ApiKey::Produce, &[3]),
-    ("librdkafka, message format 2 (P2)", ApiKey::Fetch, &[4]),
-    ("librdkafka, zstd (P2)", ApiKey::Fetch, &[10]),
-    ("librdkafka, seeking by time (P2)", ApiKey::ListOffsets, &[1]),
-    ("librdkafka, groups (P2)", ApiKey::FindCoordinator, &[0]),
-    ("librdkafka, groups (P2)", ApiKey::OffsetCommit, &[9]),
-    ("librdkafka, groups (P2)", ApiKey::OffsetFetch, &[1, 9]),
-    ("librdkafka, groups (P2)", ApiKey::JoinGroup, &[0]),
-    ("librdkafka, groups (P2)", ApiKey::SyncGroup, &[0]),
-    ("librdkafka, groups (P2)", ApiKey::Heartbeat, &[0]),
-    ("librdkafka, groups (P2)", ApiKey::LeaveGroup, &[0]),
-    ("librdkafka, idempotence (P2)", ApiKey::InitProducerId, &[0]),
-    ("librdkafka (P3)", ApiKey::OffsetForLeaderEpoch, &[2]),
-    ("librdkafka (P3)", ApiKey::DescribeConfigs, &[1]),
-    ("kafka-python 2 guesses the broker's age (P4)", ApiKey::Produce, &[8]),
-    ("kafka-python 2 guesses the broker's age (P4)", ApiKey::Fetch, &[7, 8, 10, 11]),
-    ("kafka-python 2 guesses the broker's age (P4)", ApiKey::Metadata, &[0, 4, 5]),
-    ("kafkajs looks at the last version only (P5)", ApiKey::Metadata, &[6]),
-    ("kafkajs looks at the last version only (P5)", ApiKey::OffsetCommit, &[5]),
-    ("kafkajs looks at the last version only (P5)", ApiKey::JoinGroup, &[5]),
-    ("kafkajs looks at the last version only (P5)", ApiKey::SyncGroup, &[3]),
-    ("kafkajs looks at the last version only (P5)", ApiKey::Heartbeat, &[3]),
-    ("kafka-go's Reader looks at nothing (P6)", ApiKey::Metadata, &[1]),
-    ("kafka-go's Reader looks at nothing (P6)", ApiKey::OffsetCommit, &[2]),
-    ("kafka-go's Reader looks at nothing (P6)", ApiKey::ListGroups, &[1]),
+    ("librdkafka < 2.6 before it compresses", ApiKey::Produce, &[0, 7]),
+    ("librdkafka, message format 2", ApiKey::Produce, &[3]),
+    ("librdkafka, message format 2", ApiKey::Fetch, &[4]),
+    ("librdkafka, zstd", ApiKey::Fetch, &[10]),
+    ("librdkafka, seeking by time", ApiKey::ListOffsets, &[1]),
+    ("librdkafka, groups", ApiKey::FindCoordinator, &[0]),
+    ("librdkafka, groups", ApiKey::OffsetCommit, &[9]),
+    ("librdkafka, groups", ApiKey::OffsetFetch, &[1, 9]),
+    ("librdkafka, groups", ApiKey::JoinGroup, &[0]),
+    ("librdkafka, groups", ApiKey::SyncGroup, &[0]),
+    ("librdkafka, groups", ApiKey::Heartbeat, &[0]),
+    ("librdkafka, groups", ApiKey::LeaveGroup, &[0]),
+    ("librdkafka, idempotence", ApiKey::InitProducerId, &[0]),
+    ("librdkafka", ApiKey::OffsetForLeaderEpoch, &[2]),
+    ("librdkafka", ApiKey::DescribeConfigs, &[1]),
+    ("kafka-python 2 guesses the broker's age", ApiKey::Produce, &[8]),
+    ("kafka-python 2 guesses the broker's age", ApiKey::Fetch, &[7, 8, 10, 11]),
+    ("kafka-python 2 guesses the broker's age", ApiKey::Metadata, &[0, 4, 5]),
+    ("kafkajs looks at the last version only", ApiKey::Metadata, &[6]),
+    ("kafkajs looks at the last version only", ApiKey::OffsetCommit, &[5]),
+    ("kafkajs looks at the last version only", ApiKey::JoinGroup, &[5]),
+    ("kafkajs looks at the last version only", ApiKey::SyncGroup, &[3]),
+    ("kafkajs looks at the last version only", ApiKey::Heartbeat, &[3]),
+    ("kafka-go's Reader looks at nothing", ApiKey::Metadata, &[1]),
+    ("kafka-go's Reader looks at nothing", ApiKey::OffsetCommit, &[2]),
+    ("kafka-go's Reader looks at nothing", ApiKey::ListGroups, &[1]),
 ];
 
 #[test]
@@ -82,7 +82,7 @@ fn ranges_are_those_of_kafka_4_3() {
         let key = ApiKey::try_from(range.api_key).unwrap();
         let (mut first, mut last) = key.versions();
         match key {
-            // P1; and v6 of InitProducerId is not stable in Kafka 4.3.
+            // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not stable in Kafka 4.3.
             ApiKey::Produce => first = 0,
             ApiKey::InitProducerId => last = 5,
             _ => (),
@@ -93,13 +93,13 @@ fn ranges_are_those_of_kafka_4_3() {
 
 #[test]
 fn every_node_tells_the_same() {
-    // P13: a client keeps what it learnt from one node for all.
+    // A client keeps what it learnt from one node for all.
     assert_eq!(ranges(&Node::start()), ranges(&Node::start()));
 }
 
 #[test]
 fn answers_have_the_old_header_in_every_version() {
-    // P8: the body of v3 and v4 is flexible, the header is not.
+    // The body of v3 and v4 is flexible, the header is not.
     let node = Node::start();
     let mut raw = Raw::connect(node.address()).unwrap();
     for version in 0..=4 {
@@ -115,7 +115,7 @@ fn answers_have_the_old_header_in_every_version() {
         assert_eq!((body.error_code, input.left()), (0, 0), "v{version}");
         assert!(!body.api_keys.is_empty());
         if 3 <= version {
-            // §5.1: old librdkafka dies of a tagged field that stands at its default. None is away from it, so the last byte counts none.
+            // Old librdkafka dies of a tagged field that stands at its default. None is away from it, so the last byte counts none.
             assert_eq!(answer.last(), Some(&0));
         }
     }
@@ -135,7 +135,7 @@ fn an_unknown_version_is_told_the_range_of_this_key_in_version_0() {
         expected.extend(ErrorCode::UnsupportedVersion.code().to_be_bytes());
         expected.extend([0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
         assert_eq!(answer, expected, "v{version}");
-        // P8: the client asks again on the same connection.
+        // The client asks again on the same connection.
         assert_eq!(raw.call(0, &ApiVersionsRequest::default()).error_code, 0);
     }
 }
@@ -154,7 +154,7 @@ fn bad_software_names_are_refused_and_the_connection_lives() {
 
 #[test]
 fn other_unknown_versions_and_keys_close_the_connection() {
-    // P7, P11.
+    // An unsupported API key or version closes the connection.
     let node = Node::start();
     for (key, version) in [(3, 14), (3, -1), (0, 2), (0, 14), (4, 0), (5, 0), (999, 0), (-1, 0), (i16::MIN, 3)] {
         let mut raw = Raw::connect(node.address()).unwrap();
@@ -196,7 +196,7 @@ fn frames_without_a_sensible_length_close_the_connection() {
 
 #[test]
 fn a_null_topic_list_is_all_and_an_empty_one_none_but_in_version_0() {
-    // P14, as far as the bytes go: v0 has no null.
+    // Metadata v0 cannot encode a null topic list.
     let body = |version, bytes: &[u8]| {
         MetadataRequest::get(ApiKey::Metadata.version(version), &mut Reader::new(Bytes::copy_from_slice(bytes))).map(|body| body.topics)
     };
@@ -210,7 +210,7 @@ fn a_null_topic_list_is_all_and_an_empty_one_none_but_in_version_0() {
 
 #[test]
 fn features_at_their_default_are_not_written() {
-    // §5.1 and P10: an answer without features ends in a count of no tagged fields; one with features writes these alone.
+    // An answer without features ends in a count of no tagged fields; one with features writes these alone.
     let v = ApiKey::ApiVersions.version(3);
     let encode = |response: &ApiVersionsResponse| {
         let mut out = Writer::default();
