@@ -208,8 +208,11 @@ fn who_may_see_a_topic_and_not_read_it_is_told_once_and_so_is_the_operator() {
     }
     guarded.refused("bob", &["produce", "t"], 1, " write --user NAME --topic TOPIC");
     let told = until("the node's word", LONG, || Some(guarded.node.stderr()).filter(|told| told.contains("`write`")));
-    let denied: Vec<&str> = told.lines().filter_map(|line| Some(line.split_once("denied: user 'bob' from 127.0.0.1 lacks ")?.1)).collect();
-    assert_eq!(denied, ["`read` on topic 't'", "`write` on topic '(any one)'"]);
+    let denied: Vec<&str> = told
+        .lines()
+        .filter_map(|line| Some(line.split_once("denied: user 'bob' from 127.0.0.1 lacks ")?.1.split_once(" node=")?.0))
+        .collect();
+    assert_eq!(denied, ["`read` on topic 't'", "`write` on topic '(any topic)'"]);
 }
 
 #[test]
@@ -265,9 +268,9 @@ fn rules_need_an_authorizer_and_that_needs_somebody() {
     let folder = tempfile::tempdir().unwrap();
     for (settings, told) in [
         (&["--set", AUTHORIZER][..], "--first-user"),
-        (&["--set", AUTHORIZER, "--first-user", "admin"], "everybody is ANONYMOUS"),
-        (&["--set", "authorizer.class.name=org.example.Ranger"], "klog has no org.example.Ranger"),
-        (&["--set", AUTHORIZER, "--set", "super.users=alice"], "'alice' is no user"),
+        (&["--set", AUTHORIZER, "--first-user", "admin"], "clients are User:ANONYMOUS"),
+        (&["--set", "authorizer.class.name=org.example.Ranger"], "unsupported authorizer org.example.Ranger"),
+        (&["--set", AUTHORIZER, "--set", "super.users=alice"], "invalid principal 'alice'"),
     ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));

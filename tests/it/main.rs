@@ -57,6 +57,7 @@ mod hostile_codec;
 mod hostile_sizes;
 mod incidents;
 mod listeners;
+mod logging;
 mod login;
 mod many_files;
 mod memory;

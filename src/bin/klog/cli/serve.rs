@@ -18,6 +18,7 @@ pub const VERB: Verb = Verb {
         ("klog serve", "Run a broker for local clients"),
         ("klog serve --node-id 4 --internal-listen k4:9093 --peers 1@k1:9093,2@k2:9093,3@k3:9093", "Join a cluster that has three voters"),
         ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
+        ("klog serve --log-level debug", "Log each request with its client ID, error and latency"),
         (
             "klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin",
             "Require SASL authentication and create the first user",
@@ -62,6 +63,15 @@ pub const VERB: Verb = Verb {
         ),
         one("data", "DIR", "Data directory [default: ./klog-data]").live(Live::Folders),
         one("http", "HOST:PORT", "Serve /metrics, /healthz and /readyz\nMetrics are in Prometheus format. Disabled by default."),
+        one(
+            "log-level",
+            "LEVEL",
+            "off, error, warn, info, debug or trace [default: info]\n\
+             The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one target, as in 'warn,klog::request=debug'. \
+             The targets are klog::broker, klog::metadata, klog::group, klog::raft and klog::request. Overrides KLOG_LOG, which has the \
+             same syntax. Without either, -v selects debug and -q selects warn.",
+        ),
+        one("log-format", "FORMAT", "Log format [default: text]").choices(&["text", "json"]),
     ],
     verbs: &[],
     run: Some(cmd::serve::run),

@@ -1,18 +1,17 @@
 //! `klog serve`: one node in this process, until SIGTERM, ^C or the end of its terminal.
 
 mod kafka_keys;
+mod logging;
 mod settings_file;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::ArgMatches;
-use klog::broker::{Advertised, ClusterConfig, DiskState, FirstUser, ListenerConfig, Node, Notices, Server, ServerConfig, StartError};
+use klog::broker::{Advertised, ClusterConfig, FirstUser, ListenerConfig, Server, ServerConfig, StartError};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
@@ -24,23 +23,19 @@ use klog::types::BrokerId;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::runtime::Builder;
-use tokio::sync::{oneshot, watch};
 
+use self::logging::Log;
 use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
 
-/// How long a node that has stopped waits for stderr to take what is left to say.
-const LAST_WORDS_MAX: Duration = Duration::from_millis(200);
-/// Beside the workers: two of the quorum, one that wakes, and one for the disk.
-const OWN_THREADS_MIN: usize = 4;
+/// Threads besides the workers: two for the quorum, and one each for the waker, the disk and the log.
+const OWN_THREADS_MIN: usize = 5;
 
 /// Runs the node.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let config = config_of(matches)?;
-    if let Some(warning) = misleading(&config) {
-        talk.warn(warning);
-    }
+    let filter = logging::filter_of(matches, talk)?;
     allow_descriptors();
     // A file that reaches `ulimit -f` is then refused like one on a full disk.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("cannot install the SIGXFSZ handler")?;
@@ -48,10 +43,20 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     crate::process::threads::check(workers_count + OWN_THREADS_MIN)?;
+    let is_json = matches.get_one::<String>("log-format").is_some_and(|format| format == "json");
+    let log = Log::install(filter, is_json)?;
+    if let Some(warning) = misleading(&config) {
+        tracing::warn!(target: "klog::broker", "{warning}");
+    }
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
-    let outcome = runtime.block_on(serve(config, talk));
+    let outcome = runtime.block_on(serve(config, talk, &log));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();
+    if is_json && let Err(error) = &outcome {
+        // The caller prints the error as text, which a JSON log collector may drop.
+        tracing::error!(target: "klog::broker", "{error}");
+    }
+    log.flush_briefly();
     outcome
 }
 
@@ -62,23 +67,16 @@ fn allow_descriptors() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
+async fn serve(config: ServerConfig, talk: Talk, log: &Log) -> anyhow::Result<()> {
     let mut ends = klog::cluster::Ends::new()?;
     let (id, data) = (config.node_id, config.data.clone());
-    let (opened, node) = oneshot::channel::<Arc<Node>>();
-    let early_notices = async {
-        let Ok(node) = node.await else { return std::future::pending().await };
-        tell_notices(node.partitions.notices(), async |lines| say(lines, talk)).await
-    };
     let mut server = tokio::select! {
-        started = Server::start_watched(config, opened) => started.map_err(not_started)?,
-        never = early_notices => match never {},
+        started = Server::start(config) => started.map_err(not_started)?,
         // A node that waits for the others of its cluster is not to be killed for that.
         _ = ends.next() => return Ok(()),
     };
-    let node = Arc::clone(server.node());
-    let notices = node.partitions.notices();
-    say(notices.take(), talk);
+    // Warnings about the data directory come before the ready line.
+    log.flush_briefly();
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let told = if talk.json {
         let more: BTreeMap<_, _> = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect();
@@ -91,92 +89,17 @@ async fn serve(config: ServerConfig, talk: Talk) -> anyhow::Result<()> {
     };
     // Clients need the node, and not the line.
     if let Err(error) = told {
-        talk.warn(format!("{error}; node {id} is ready on {}", server.address()));
+        tracing::warn!(target: "klog::broker", "{error}; node {id} is ready on {}", server.address());
     }
-    let disk = tell_disk(node.disk.watch(), data, talk);
-    let compaction = tell_compaction(node.disk.watch_compaction(), talk);
     let failed = tokio::select! {
         // A signal that arrives together with a fatal error must not turn it into a clean exit.
         biased;
         why = server.failed() => Some(why),
         _ = ends.next() => None,
-        never = disk => match never {},
-        never = compaction => match never {},
-        never = tell_notices(notices, async |lines| say_aside(lines, talk).await) => match never {},
     };
     let stopped = server.stop().await;
-    let _ = tokio::time::timeout(LAST_WORDS_MAX, say_aside(notices.take(), talk)).await;
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node stopped after a fatal error: {why}")))?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
-}
-
-/// Has it said what the node finds wrong in its data folder, and what has happened to it.
-async fn tell_notices(notices: &Notices, say: impl AsyncFn(Vec<String>)) -> Infallible {
-    loop {
-        notices.added().await;
-        say(notices.take()).await;
-    }
-}
-
-fn say(lines: Vec<String>, talk: Talk) {
-    lines.into_iter().for_each(|line| talk.warn(line));
-}
-
-/// On a thread for which nobody has to wait: anybody's failed logins can fill a pipe that is not read, and signals must be heard all the same.
-async fn say_aside(lines: Vec<String>, talk: Talk) {
-    let ((done, said), copy) = (oneshot::channel(), lines.clone());
-    let saying = move || {
-        say(copy, talk);
-        done.send(())
-    };
-    match std::thread::Builder::new().spawn(saying) {
-        Ok(_) => _ = said.await,
-        Err(_) => say(lines, talk),
-    }
-}
-
-/// Says on stderr when the disk takes no more records, and when it does again: clients only learn that they are refused.
-async fn tell_disk(mut disk: watch::Receiver<DiskState>, data: PathBuf, talk: Talk) -> Infallible {
-    let (data, mut state) = (data.display(), DiskState::Good);
-    while disk.changed().await.is_ok() {
-        let before = std::mem::replace(&mut state, *disk.borrow_and_update());
-        let line = match state {
-            DiskState::Full => format!("the disk of {data} is full: writes are rejected or go to other nodes until space is freed"),
-            DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: fix the cause and restart the node"),
-            DiskState::Unwritable => {
-                format!(
-                    "{data} is not writable (read-only, owned by another user, or missing): \
-                     writes are rejected or go to other nodes until this is fixed"
-                )
-            }
-            DiskState::Faltering => {
-                format!(
-                    "the disk of {data} is returning errors or stalling: \
-                     other nodes take over leadership until it recovers, unless one of them is also unavailable"
-                )
-            }
-            DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has recovered"),
-            DiskState::Good if before == DiskState::Unwritable => format!("{data} is writable again"),
-            DiskState::Good => format!("the disk of {data} has free space again"),
-        };
-        say_aside(vec![line], talk).await;
-    }
-    std::future::pending().await
-}
-
-const COMPACTION_NEEDS: &str = "it needs intact segments (check with 'klog log verify') and free space for one more (segment.bytes)";
-
-/// Says on stderr when compaction fails again and again: no client learns of that, and the logs only grow.
-async fn tell_compaction(mut failure: watch::Receiver<Option<String>>, talk: Talk) -> Infallible {
-    while failure.changed().await.is_ok() {
-        let why = failure.borrow_and_update().clone();
-        let line = match why {
-            Some(why) => format!("compaction failed and will be retried: {why}; {COMPACTION_NEEDS}"),
-            None => "compaction has recovered".to_owned(),
-        };
-        say_aside(vec![line], talk).await;
-    }
-    std::future::pending().await
 }
 
 fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
@@ -478,7 +401,7 @@ mod tests {
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "contains b:9093, which is not a listener of this node");
         check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "requires TLS between nodes");
         check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names requires TLS");
-        check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "PLAINTEXT is to speak SASL_SSL");
+        check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "PLAINTEXT uses SASL_SSL");
         check("controller.quorum.bootstrap.servers=localhost:9193", "contains localhost:9193");
     }
 
