@@ -66,10 +66,12 @@ pub const VERB: Verb = Verb {
         one(
             "log-level",
             "LEVEL",
-            "off, error, warn, info, debug or trace [default: info]\n\
-             The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one target, as in 'warn,klog::request=debug'. \
-             The targets are klog::broker, klog::metadata, klog::group, klog::raft and klog::request. Overrides KLOG_LOG, which has the \
-             same syntax. Without either, -v selects debug and -q selects warn.",
+            concat!(
+                "off, error, warn, info, debug or trace [default: info]\n",
+                "The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one target, as in ",
+                "'warn,klog::request=debug'. The targets are klog::broker, klog::metadata, klog::group, klog::raft and klog::request. ",
+                "Overrides KLOG_LOG, which has the same syntax. Without either, -v selects debug and -q selects warn.",
+            ),
         ),
         one("log-format", "FORMAT", "Log format [default: text]").choices(&["text", "json"]),
     ],

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
+
 use crate::access::{QuotaKey, Who};
 use crate::broker::state::quotas::Quotas;
 use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
@@ -11,7 +13,6 @@ use crate::types::{Clock, SystemClock, Tick};
 use crate::wire::api::ApiKey;
 
 use super::context::Context;
-use super::reply::PendingResponse;
 
 /// One answer on its way to a client.
 pub struct Answered {
@@ -118,7 +119,7 @@ impl Quotas {
     }
 
     /// Work that notes the time which each of its steps takes.
-    pub fn timed(cx: Arc<Context>, mut work: PendingResponse) -> PendingResponse {
+    pub fn timed<T: 'static>(cx: Arc<Context>, mut work: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
         Box::pin(std::future::poll_fn(move |task| {
             let began = Instant::now();
             let polled: Poll<_> = work.as_mut().poll(task);
