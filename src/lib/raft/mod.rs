@@ -134,7 +134,7 @@ pub enum ChangeError {
 /// Why a quorum cannot be opened, goes on no more, or does not take a message.
 #[derive(Debug, thiserror::Error)]
 pub enum RaftError {
-    /// The system refuses to read or write. The quorum is poisoned.
+    /// A read or write failed, which poisons the quorum, or a file has a newer format ([`std::io::ErrorKind::Unsupported`]).
     #[error("cannot access the files of the metadata quorum: {error}")]
     Io {
         /// The system's reason.

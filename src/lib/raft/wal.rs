@@ -32,6 +32,9 @@ pub const BEGINNING: Base = Base { index: 1, term: 1 };
 const MAGIC: &[u8; 16] = b"klog raft log 1\n";
 const NEWCOMER_MAGIC: &[u8; 16] = b"klog raft new 1\n";
 const SNAPSHOT_MAGIC: &[u8; 16] = b"klog raft snap1\n";
+/// Where the decimal format version starts in each magic line. Every version must keep the bytes before it and the newline after it.
+const VERSION_AT: usize = 14;
+const VERSION: u32 = 1;
 const FRAME_HEAD_LEN: usize = 12;
 
 message! {
@@ -107,7 +110,7 @@ impl<D: Disk> Wal<D> {
         let begins_with = |magic: &[u8; 16]| bytes.starts_with(magic) || magic.starts_with(&bytes);
         let newcomer = begins_with(NEWCOMER_MAGIC);
         if !newcomer && !begins_with(MAGIC) {
-            return Err(RaftError::Foreign { file: LOG });
+            return Err(unknown_format(LOG, &bytes, &[MAGIC, NEWCOMER_MAGIC]));
         }
         let mut kept = None;
         let mut at = MAGIC.len();
@@ -254,6 +257,17 @@ impl Kept {
     }
 }
 
+/// The error for a file that starts with none of `magics`. A newer file is intact, so the operator must not be advised to replace it.
+fn unknown_format(file: &'static str, bytes: &[u8], magics: &[&[u8; 16]]) -> RaftError {
+    let rest = magics.iter().find_map(|magic| bytes.strip_prefix(&magic[..VERSION_AT]));
+    let version = rest.and_then(|rest| str::from_utf8(rest.split(|byte| *byte == b'\n').next()?).ok()?.parse::<u32>().ok());
+    let Some(version) = version.filter(|version| *version > VERSION) else { return RaftError::Foreign { file } };
+    let message = format!(
+        "{file} was written by a newer version of klog (format {version}; this version reads format {VERSION}): start the newer version"
+    );
+    io(std::io::Error::new(std::io::ErrorKind::Unsupported, message))
+}
+
 fn io(error: std::io::Error) -> RaftError {
     RaftError::Io { error }
 }
@@ -265,7 +279,7 @@ fn to_u64(n: usize) -> u64 {
 fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<Snapshot>, RaftError> {
     let Some(bytes) = disk.read(SNAPSHOT).map_err(io)?.map(Bytes::from) else { return Ok(None) };
     if !bytes.starts_with(SNAPSHOT_MAGIC) {
-        return Err(RaftError::Foreign { file: SNAPSHOT });
+        return Err(unknown_format(SNAPSHOT, &bytes, &[SNAPSHOT_MAGIC]));
     }
     let damaged = RaftError::Damaged { file: SNAPSHOT, position: SNAPSHOT_MAGIC.len() };
     let Some(body) = frame(&bytes, SNAPSHOT_MAGIC.len()) else { return Err(damaged) };

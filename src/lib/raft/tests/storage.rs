@@ -238,3 +238,14 @@ fn a_crash_between_snapshot_and_log_loses_nothing() {
     assert_eq!(world.nodes[&1].restores, 1);
     assert_eq!(world.nodes[&1].applied, before + 1);
 }
+
+#[test]
+fn a_newer_format_is_reported_as_newer() {
+    for (file, magic) in [(LOG, "klog raft log 2\n"), (LOG, "klog raft new 12\n"), (SNAPSHOT_FILE, "klog raft snap2\n")] {
+        let world = three();
+        world.nodes[&1].disk.0.borrow_mut().seen.insert(file.to_owned(), magic.into());
+        let error = entries(&world).expect_err("the format is unknown");
+        assert!(error.to_string().contains(&format!("{file} was written by a newer version")), "{error}");
+        assert_eq!(world.nodes[&1].disk.0.borrow().seen[file], magic.as_bytes());
+    }
+}
