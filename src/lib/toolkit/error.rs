@@ -43,6 +43,8 @@ pub enum ToolErrorKind {
     TargetReplaced,
     /// A target topic exists but is missing from the metadata.
     TopicHidden,
+    /// Other mirrors copy the target topic back to the source.
+    MirrorLoop,
     /// No selected topic can be mirrored any more.
     NoTopicsLeft,
     /// The producer rejected a record before sending it.

@@ -25,6 +25,7 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::TargetTruncated => Failure::failed("target_cut", message),
             ToolErrorKind::TargetReplaced => Failure::failed("other_cluster", message),
             ToolErrorKind::TopicHidden => Failure::failed("topic_hidden", message),
+            ToolErrorKind::MirrorLoop => Failure::failed("mirror_loop", message),
             ToolErrorKind::NoTopicsLeft => Failure::failed("failed", message),
             ToolErrorKind::RecordRejected => Failure::failed("not_stored", message),
             ToolErrorKind::GroupInUse => Failure::failed("group_in_use", message),

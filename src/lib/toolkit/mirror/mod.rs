@@ -4,6 +4,7 @@
 //! delivery is at-least-once.
 
 mod groups;
+mod loops;
 mod plan;
 mod topics;
 
@@ -105,6 +106,7 @@ pub struct Mirror<'a> {
     unsupported_configs: RefCell<BTreeSet<String>>,
     /// Configs already reported as having a default that retains less in the target.
     lower_defaults: RefCell<BTreeSet<String>>,
+    loops: loops::LoopDetector<'a>,
     reporter: &'a dyn Reporter,
 }
 
@@ -152,6 +154,7 @@ impl<'a> Mirror<'a> {
             unmatched_patterns: RefCell::default(),
             unsupported_configs: RefCell::default(),
             lower_defaults: RefCell::default(),
+            loops: loops::LoopDetector::new(from, to, reporter),
             reporter,
         }
     }
@@ -199,6 +202,9 @@ impl<'a> Mirror<'a> {
         }
         tps.retain(|tp| !read.contains(tp));
         let mut target = self.to.watermarks(&tps)?;
+        if follow {
+            self.loops.check(tps.iter().map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end))).collect())?;
+        }
         let as_of = self.from.client.cluster();
         let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
@@ -407,6 +413,10 @@ impl<'a> Mirror<'a> {
                     }
                 }
                 checked => is_behind = checked.map(|()| false)?,
+            }
+            if self.options.follows && outcome == CopyOutcome::Yielded {
+                let end = |tp: &TopicPartition| checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min());
+                self.loops.check(copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect())?;
             }
             if outcome != CopyOutcome::Yielded {
                 break outcome;
