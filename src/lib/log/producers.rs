@@ -1,14 +1,17 @@
-//! What a partition knows of its producers: sequences, epochs, open transactions (Kafka's `ProducerStateManager`). A pure core: the same
-//! batches lead to the same state on every replica and after every restart. Must never know files or requests.
+//! What a partition knows of its producers: sequences, epochs, open transactions (Kafka's `ProducerStateManager`). The same batches lead
+//! to the same state on every replica and after every restart, except for entries that expire or exceed the memory budget.
+
+mod budget;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::AppendError;
 use super::index::AbortedTxn;
 use super::txn::Verification;
-use crate::types::limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_PARTITION_MAX};
+use crate::types::limits::PRODUCER_BATCHES_KEPT;
 use crate::types::{Offset, RecordCount, Sequence, WallMs};
 use crate::wire::records::{BatchHeader, ControlType};
+use budget::{EntryCount, LimitEvent, Usage};
 
 /// How soon Kafka forgets a producer whose timestamps have expired (`producer.id.expiration.check.interval.ms`).
 pub(super) const KAFKA_FORGETS_WITHIN_MS: i64 = 600_000;
@@ -21,6 +24,7 @@ pub(super) struct Producers {
     ongoing: BTreeMap<Offset, i64>,
     /// First offset → marker's offset of transactions that ended, but whose marker may not be below the high watermark yet.
     ended: BTreeMap<Offset, Offset>,
+    counted: EntryCount,
 }
 
 /// What is known of one producer.
@@ -194,10 +198,16 @@ impl Producers {
             return None;
         }
         let (first, last) = (Offset::new(batch.base_offset)?, Offset::new(batch.last_offset())?);
-        if PRODUCERS_PER_PARTITION_MAX <= self.entries.len() && !self.entries.contains_key(&batch.producer_id) {
-            self.forget_oldest();
-        }
-        let producer = self.entries.entry(batch.producer_id).or_insert_with(|| Producer::new(batch.producer_epoch));
+        let producer = match self.entries.get_mut(&batch.producer_id) {
+            Some(producer) => producer,
+            None => {
+                if Usage::current().must_evict(self.entries.len()) {
+                    self.forget_oldest();
+                }
+                self.counted.set(self.entries.len() + 1);
+                self.entries.entry(batch.producer_id).or_insert_with(|| Producer::new(batch.producer_epoch))
+            }
+        };
         if producer.epoch < batch.producer_epoch {
             producer.epoch = batch.producer_epoch;
             producer.batches.clear();
@@ -250,11 +260,16 @@ impl Producers {
     /// Forgets producers that have not written for `expiry_ms` and have no transaction open. That time begins with the first call that finds
     /// one silent, and not with its records' timestamps, as in Kafka: who copies old records would be forgotten while it writes, and what it
     /// sends again would be stored twice.
-    pub(super) fn expire(&mut self, now: WallMs, expiry_ms: i64) {
+    pub(super) fn expire(&mut self, now: WallMs, configured_ms: i64) {
+        let (expiry_ms, count_before) = (Usage::current().expiry_ms(configured_ms), self.entries.len());
         self.entries.retain(|_, producer| {
             let since = *producer.silent_since.get_or_insert(now);
             producer.txn_first.is_some() || now.0.saturating_sub(since.0) < expiry_ms
         });
+        self.counted.set(self.entries.len());
+        if expiry_ms < configured_ms && self.entries.len() < count_before {
+            LimitEvent::ExpiredEarly.log();
+        }
     }
 
     /// Forgets those that wrote longest ago and have no transaction open: one in eight, so that it is done seldom. By offsets, which are the
@@ -264,6 +279,7 @@ impl Producers {
         let mut ends: Vec<_> = self.entries.values().map(last).collect();
         let (_, newest_forgotten, _) = ends.select_nth_unstable(self.entries.len() / 8);
         self.entries.retain(|_, producer| producer.txn_first.is_some() || *newest_forgotten < last(producer));
+        LimitEvent::Evicted.log();
     }
 
     /// Takes in an entry of a snapshot.
@@ -272,6 +288,7 @@ impl Producers {
             self.ongoing.insert(first, id);
         }
         self.entries.insert(id, producer);
+        self.counted.set(self.entries.len());
     }
 
     /// All of them, by id.
@@ -371,6 +388,7 @@ impl Producer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::limits::PRODUCERS_PER_PARTITION_MAX;
     use crate::wire::records::Attributes;
 
     #[test]

@@ -134,6 +134,21 @@ pub enum InvalidBatch {
     },
 }
 
+impl InvalidBatch {
+    const OUT_OF_MEMORY: InvalidBatch = InvalidBatch::Malformed(RecordError::TooLarge { bytes_max: 0 });
+
+    /// Whether validation ran out of memory before it reached the size limit. The batch may be valid, so the producer should retry.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        matches!(self, InvalidBatch::Malformed(RecordError::TooLarge { bytes_max }) if *bytes_max < limits::FRAME_BYTES_MAX)
+    }
+}
+
+fn allocate(capacity: usize) -> Result<Vec<u8>, InvalidBatch> {
+    let mut buffer = Vec::new();
+    buffer.try_reserve_exact(capacity).map_err(|_| InvalidBatch::OUT_OF_MEMORY)?;
+    Ok(buffer)
+}
+
 /// Checks what a producer sent for one partition, before anything moves. A batch may unpack to what a request could have carried unpacked.
 ///
 /// Offset deltas of the records are made to run from 0, max timestamp is made true, and on a `LogAppendTime` topic `now` is stamped;
@@ -166,7 +181,7 @@ pub fn validate_within(
         _ => batch.unpack(limits::FRAME_BYTES_MAX.min(work_bytes_max)),
     };
     let unpacked = match unpacked {
-        Err(RecordError::TooLarge { bytes_max }) if bytes_max < limits::FRAME_BYTES_MAX => return Ok(None),
+        Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => return Ok(None),
         unpacked => unpacked.map_err(InvalidBatch::Malformed)?,
     };
     let found = skim_records(&unpacked, rules, now).map_or_else(|| check_records(&unpacked, rules, now), Ok)?;
@@ -185,7 +200,14 @@ pub fn validate_within(
     if !changed {
         return Ok(Some(ValidBatch { bytes: records.slice(..batch.bytes().len()), header, append_time, proof: TxnProof::OpenHere }));
     }
-    let mut bytes = rebuilt.unwrap_or_else(|| batch.bytes().to_vec());
+    let mut bytes = match rebuilt {
+        Some(bytes) => bytes,
+        None => {
+            let mut copy = allocate(batch.bytes().len())?;
+            copy.extend_from_slice(batch.bytes());
+            copy
+        }
+    };
     let codec = target.map_or(source, |(codec, _)| codec);
     let mut stored = BatchMut::new(&mut bytes).map_err(InvalidBatch::Corrupt)?;
     stored.set_attributes(attributes.with_compression(codec));
@@ -337,7 +359,7 @@ fn timestamp_allowed(timestamp: i64, rules: &ValidateRules, now: WallMs) -> bool
 fn rebuild(unpacked: &Unpacked<'_>, codec: Compression, level: Option<i32>) -> Result<Vec<u8>, InvalidBatch> {
     let header = unpacked.header();
     let options = BatchOptions { compression: codec, level, ..BatchOptions::default() };
-    let mut builder = BatchBuilder::with_buffer(options, Vec::with_capacity(HEADER_LEN + unpacked.bytes().len()));
+    let mut builder = BatchBuilder::with_buffer(options, allocate(HEADER_LEN + unpacked.bytes().len())?);
     builder.set_attributes(header.attributes);
     builder.set_producer(ProducerStamp { id: header.producer_id, epoch: header.producer_epoch, base_sequence: header.base_sequence });
     let mut headers: Vec<Header<'_>> = Vec::new();
@@ -350,7 +372,7 @@ fn rebuild(unpacked: &Unpacked<'_>, codec: Compression, level: Option<i32>) -> R
             .append(timestamp, record.key, record.value, &headers)
             .map_err(|_| InvalidBatch::TooLarge { bytes_len: builder.bytes_len(), bytes_max: i32::MAX as usize })?;
     }
-    Ok(builder.finish())
+    builder.try_finish().ok_or(InvalidBatch::OUT_OF_MEMORY)
 }
 
 #[cfg(test)]

@@ -49,6 +49,12 @@ pub fn memory_limit() -> Option<u64> {
     limit_of_groups(&groups, Path::new("/sys/fs/cgroup")).into_iter().chain(getrlimit(Resource::Data).current).min()
 }
 
+/// The smaller of [`memory_limit`] and the RAM of the machine, in bytes.
+pub(crate) fn usable_memory() -> usize {
+    let ram = nix::sys::sysinfo::sysinfo().ok().map(|info| info.ram_total());
+    memory_limit().into_iter().chain(ram).min().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX)
+}
+
 /// The least limit of the `groups`, lines of `NUMBER:CONTROLLERS:PATH` (cgroups(7)), and of those above them. A container may be told the
 /// path that its host knows, and see its own group at the top of `mounted`.
 fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {

@@ -26,6 +26,7 @@ pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYT
 pub use file_system::mounting_of;
 pub use listener::{accept_unpaced, inherited_listener, listen_again, stop_listening};
 pub use map::ReadMap;
+pub(crate) use memory::usable_memory;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use owner::{check_not_planted, make_private};
 pub use scarce::{DESCRIPTORS, Held, MAPPINGS, Scarce};

@@ -203,7 +203,9 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
     if given.internal_listen.is_none() && !given.peers.as_ref().is_some_and(names_others) {
         return Ok(());
     }
-    kafka_keys::check_between_nodes(&config.settings)?;
+    if config.key_requesting_inter_broker_tls().is_some() {
+        config.settings.entry("inter.broker.tls.mode".to_owned()).or_insert_with(|| "require".to_owned());
+    }
     given.peers.iter().try_for_each(|peers| can_elect(config, peers))?;
     let internal_listen = given.internal_listen.ok_or_else(|| {
         let named = if is_named_by_kafka { "controller.quorum.voters" } else { "--peers" };
@@ -399,8 +401,8 @@ mod tests {
         check("controller.quorum.voters=1@localhost:9093", "*:9093");
         check("controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "*:9092 localhost:9092 *:9093");
         check("controller.quorum.bootstrap.servers=localhost:9093,b:9093", "contains b:9093, which is not a listener of this node");
-        check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "requires TLS between nodes");
-        check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "names requires TLS");
+        check("controller.quorum.voters=2@b:9093\nsecurity.inter.broker.protocol=SASL_SSL", "TLS between nodes, which needs");
+        check("controller.quorum.voters=2@b:9093\nlistener.security.protocol.map=CONTROLLER:SSL", "TLS between nodes, which needs");
         check("listener.security.protocol.map=PLAINTEXT:SASL_SSL", "PLAINTEXT uses SASL_SSL");
         check("controller.quorum.bootstrap.servers=localhost:9193", "contains localhost:9193");
     }

@@ -67,8 +67,8 @@ pub struct Node {
     /// Flushes that requests wait for.
     pub(crate) flushes: Flushes,
     pub(crate) pools: RequestPools,
-    /// The budget of `queued.max.request.bytes`, if set.
-    pub(crate) request_memory: Option<Arc<RequestMemory>>,
+    /// The budget of `queued.max.request.bytes`.
+    pub(crate) request_memory: RequestMemory,
     pub(crate) sessions: Mutex<FetchSessions>,
 }
 

@@ -3,6 +3,7 @@
 use crate::access::{DeclaredUsers, PLAIN_MODULE};
 use crate::config::{self, JAAS, Settings, items_of};
 
+use super::inter_broker::{LISTENER_KEYS, TlsMode};
 use super::{Advertised, ServerConfig};
 
 const MAP: &str = "listener.security.protocol.map";
@@ -11,6 +12,8 @@ pub const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const OF_MODULES: [&str; 5] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer.", "gssapi."];
 /// Kafka's name of the listener that nobody has named.
 const UNNAMED: &str = "PLAINTEXT";
+/// The name of the inter-broker listener if no config names it.
+const INTER_BROKER: &str = "CONTROLLER";
 
 /// The key of the node's own certificate.
 pub const OWN: &str = "ssl.keystore.location";
@@ -117,7 +120,19 @@ impl ServerConfig {
             declared_in(&settings, &name)?;
             all.push((name, protocol));
         }
-        self.settings.iter().try_for_each(|(key, value)| check_use(&self.settings, &all, key, value))
+        let mut inter_broker = Vec::new();
+        if self.cluster.is_some() && TlsMode::of(&self.settings) != TlsMode::Disabled {
+            let names: Vec<_> = inter_broker_listeners(&self.settings).map(str::to_owned).collect();
+            if set(&inter_broker_settings(&self.settings), OWN).is_none() {
+                return Err(ListenerError::Lacks { name: names.join("/"), protocol: "TLS between nodes", key: OWN });
+            }
+            inter_broker.extend(names.into_iter().map(|name| (name, Protocol { has_tls: true, logs_in: false })));
+        }
+        let mut for_clients = self
+            .settings
+            .iter()
+            .filter(|(key, value)| inter_broker.is_empty() || check_use(&self.settings, &inter_broker, key, value).is_err());
+        for_clients.try_for_each(|(key, value)| check_use(&self.settings, &all, key, value))
     }
 }
 
@@ -208,6 +223,16 @@ pub fn settings_of(settings: &Settings, name: &str) -> Settings {
         is_written_so(of, name).then(|| (plain.to_owned(), value.clone()))
     });
     settings.clone().into_iter().chain(own).collect()
+}
+
+fn inter_broker_listeners(settings: &Settings) -> impl Iterator<Item = &str> {
+    let [brokers, controllers] = LISTENER_KEYS.map(|key| items_of(settings, key).next());
+    brokers.into_iter().chain([controllers.unwrap_or(INTER_BROKER)])
+}
+
+/// The node's configs with the overrides that apply between nodes.
+pub fn inter_broker_settings(settings: &Settings) -> Settings {
+    inter_broker_listeners(settings).fold(settings.clone(), |settings, name| settings_of(&settings, name))
 }
 
 /// The modules of other mechanisms declare nobody: the users of SCRAM are the cluster's, as in Kafka.

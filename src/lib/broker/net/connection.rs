@@ -6,6 +6,7 @@
 //! Produce requests that lie there one behind the other are written together. Where only the answer waits, for replicas or the disk, and
 //! the records are in the log, the next Produce is begun meanwhile: what a client sends one behind the other is replicated together.
 
+mod inbox;
 mod line;
 pub(crate) mod login;
 mod outbox;
@@ -20,10 +21,11 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use tokio_rustls::rustls::ServerConnection;
 
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::{Unwritten, WriteCoalescer};
@@ -33,31 +35,21 @@ use crate::broker::api::node::Node;
 use crate::broker::api::reply::{Close, PendingResponse, Reply, close_connection};
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::state::listener::Listener;
-use crate::broker::state::request_memory::Share;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::client::peer::Gate;
 use crate::types::{BrokerId, limits};
 
+use inbox::Inbox;
 use line::Line;
 use outbox::{Outbox, Sent};
 use presence::{Absent, Presence};
 
-/// The least room that a read gets.
-const READ_BYTES_MIN: usize = 8 << 10;
-/// Room that reads of small frames grow to while they fill it.
-const READ_BYTES_MAX: usize = 256 << 10;
-/// A frame of this size is read to its end and no further, so that the buffer is empty after it and nothing has to be moved.
-const LARGE_FRAME_BYTES: usize = 64 << 10;
-/// How much of a large frame gets its memory before any of it has come.
-const LARGE_FRAME_TRUSTED_BYTES: usize = 2 << 20;
 /// Answers that wait are sent when there are so many bytes of them.
 const OUT_BYTES_MAX: usize = 256 << 10;
 /// Answers that may wait at a time while further requests are begun.
 const WAITING_MAX: usize = 128;
 /// A connection silent for so long gives back its buffers.
 const RELEASE_AFTER: Duration = Duration::from_secs(1);
-/// One that is silent for so long amid a request is closed, where others wait for the memory of that.
-const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a client may take to agree on TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
@@ -72,7 +64,7 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
     drop(settings);
     let mut cx = Context::of_client(node, listener, peer.ip(), local_addr);
     let mut line = match &cx.listener.tls {
-        None => Line::plain(stream),
+        None => Line::new(stream, None),
         Some(tls) => {
             let notices = cx.node.partitions.notices();
             let handshake = Line::secure(stream, tls.config(notices), notices);
@@ -101,7 +93,7 @@ pub enum Caller {
 }
 
 /// Serves one connection of the internal listener until either side ends it.
-pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, caller: Caller) {
+pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, tls: Option<Box<ServerConnection>>, caller: Caller) {
     let (Ok(peer), Ok(local_addr)) = (stream.peer_addr(), stream.local_addr()) else { return };
     let (peer_id, gate) = match caller {
         Caller::Node(id, gate) => (Some(id), gate),
@@ -109,18 +101,17 @@ pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, caller: Calle
     };
     let Some(first) = node.listeners.first().cloned() else { return };
     let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, first, peer.ip(), local_addr) };
-    run(cx, Line::plain(stream), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }).await;
+    run(cx, Line::new(stream, tls), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }).await;
 }
 
 async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
     let mut connection = Connection {
         login_ends: login::runs_out_at(&cx).filter(|_| matches!(way, Way::Client)),
+        inbox: Inbox::new(matches!(way, Way::Client).then_some(&cx.node.request_memory)),
         cx: Arc::new(cx),
         line,
         way,
-        inbox: BytesMut::new(),
-        read_bytes: READ_BYTES_MIN,
-        share: None,
+        needs_memory: false,
         outbox: Outbox::default(),
         waiting: VecDeque::new(),
         unasked: 0,
@@ -129,8 +120,9 @@ async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
         frame_bytes_max: limits.frame_bytes_max,
         presence: Presence::new(limits.idle_max),
     };
-    // A closed or broken connection has nobody left to tell.
-    let _ = connection.run().await;
+    if let Err(End::OutOfMemory) = connection.run().await {
+        connection.cx.node.partitions.notices().log_closed(CloseReason::OutOfMemory);
+    }
 }
 
 /// What a connection may take.
@@ -155,10 +147,9 @@ struct Connection {
     way: Way,
     /// From when on the client gets nothing more, unless it logs in again.
     login_ends: Option<Instant>,
-    inbox: BytesMut,
-    read_bytes: usize,
-    /// What the frame that begins the inbox has of the node's memory for requests.
-    share: Option<Share>,
+    inbox: Inbox,
+    /// Whether the rest of the current frame needs a reservation.
+    needs_memory: bool,
     outbox: Outbox,
     /// Answers that come after those of the outbox, in order. The first one waits.
     waiting: VecDeque<Slot>,
@@ -188,11 +179,13 @@ enum End {
     Refused,
     /// The socket failed, or the disk did: what waits to be sent is not sent.
     Broken,
+    /// The buffer for a request could not be allocated.
+    OutOfMemory,
 }
 
 impl From<io::Error> for End {
-    fn from(_: io::Error) -> Self {
-        End::Broken
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::OutOfMemory { End::OutOfMemory } else { End::Broken }
     }
 }
 
@@ -245,28 +238,29 @@ impl Connection {
                 now = self.share_thread().await?;
             }
             self.flush().await?;
-            self.take_share().await?;
             match self.waiting.is_empty() {
                 true => self.read().await?,
                 false => self.read_or_answer().await?,
+            }
+            if std::mem::take(&mut self.needs_memory) {
+                Box::pin(self.read_reserved()).await?;
             }
             self.keep_pause().await?;
         }
     }
 
-    /// Where memory for requests is limited, waits until there is some for a client's frame that has begun to arrive and is larger than any read
-    /// of small ones. Those are never held back: heartbeats and commits go on.
-    async fn take_share(&mut self) -> Result<(), End> {
-        let (Way::Client, Some(memory), None) = (&self.way, &self.cx.node.request_memory, &self.share) else { return Ok(()) };
-        let Some(length) = self.frame_length()?.filter(|length| READ_BYTES_MAX < *length) else { return Ok(()) };
-        let memory = Arc::clone(memory);
-        self.share = poll_once(pin!(Arc::clone(&memory).take(length))).await;
-        if self.share.is_none() {
-            // What was asked before does not wait with it.
-            self.answer_all_but(0).await?;
-            self.flush().await?;
-            self.share = Some(self.hold_back(memory.take(length)).await?);
-        }
+    /// Waits for memory and receives the rest of the current frame.
+    async fn read_reserved(&mut self) -> Result<(), End> {
+        // Finish everything that can block first, so that it does not block while others wait for the reservation.
+        self.answer_all_but(0).await?;
+        self.flush().await?;
+        self.keep_pause().await?;
+        let (node, length) = (Arc::clone(&self.cx.node), self.frame_length()?.unwrap_or(0));
+        let reservation = self.hold_back(node.request_memory.reserve(4 + length)).await?;
+        inbox::receive_reserved(&node, &mut self.line, &mut self.inbox.bytes, reservation).await?;
+        self.inbox.exceeds_lease = true;
+        self.pass().await;
+        self.active = Instant::now();
         Ok(())
     }
 
@@ -293,8 +287,7 @@ impl Connection {
 
     /// Where the client was told to pause, nothing more is read of it until that is over (KIP-219). What it asked before is answered first.
     async fn keep_pause(&mut self) -> Result<(), End> {
-        // Others wait for the memory of a frame that is half read: the pause comes after that one.
-        let ms = if self.share.is_some() { 0 } else { self.outbox.take_throttle_ms() };
+        let ms = self.outbox.take_throttle_ms();
         if ms == 0 {
             return Ok(());
         }
@@ -360,22 +353,12 @@ impl Connection {
 
     /// The next whole frame in the buffer, without its length.
     fn next_frame(&mut self) -> Result<Option<Bytes>, End> {
-        let Some(length) = self.frame_length()? else { return Ok(None) };
-        if self.inbox.len() < 4 + length {
-            return Ok(None);
-        }
-        self.inbox.advance(4);
-        let frame = self.inbox.split_to(length).freeze();
-        if self.share.take().is_some() {
-            // Its memory goes with the frame: kept for the next one, it would count nowhere.
-            self.inbox = BytesMut::from(self.inbox.as_ref());
-        }
-        Ok(Some(frame))
+        Ok(self.frame_length()?.and_then(|length| self.inbox.take_frame(length)))
     }
 
     /// The length of the frame that begins the buffer, when it is known.
     fn frame_length(&self) -> Result<Option<usize>, End> {
-        let Some(prefix) = self.inbox.first_chunk::<4>() else { return Ok(None) };
+        let Some(prefix) = self.inbox.bytes.first_chunk::<4>() else { return Ok(None) };
         match usize::try_from(i32::from_be_bytes(*prefix)) {
             Ok(length) if length <= self.frame_bytes_max => Ok(Some(length)),
             Ok(_) | Err(_) => {
@@ -437,7 +420,7 @@ impl Connection {
             return Err(close_connection(&self.cx, CloseReason::LoginOver).into());
         }
         self.flush().await?;
-        login::renew(&self.cx, &mut self.line, &mut self.inbox, frame).await?;
+        login::renew(&self.cx, &mut self.line, &mut self.inbox.bytes, frame).await?;
         self.login_ends = login::runs_out_at(&self.cx);
         Ok(())
     }
@@ -495,8 +478,8 @@ impl Connection {
 
     /// Whether the next frame in the buffer is a Produce, and whole.
     fn produce_follows(&self) -> bool {
-        let whole = matches!(self.frame_length(), Ok(Some(length)) if 4 + length <= self.inbox.len());
-        whole && self.inbox.get(4..).is_some_and(|frame| frame.starts_with(&PRODUCE))
+        let whole = matches!(self.frame_length(), Ok(Some(length)) if 4 + length <= self.inbox.bytes.len());
+        whole && self.inbox.bytes.get(4..).is_some_and(|frame| frame.starts_with(&PRODUCE))
     }
 
     /// Lines up an answer that may have to wait.
@@ -625,37 +608,26 @@ impl Connection {
         }
     }
 
-    /// Reads what has come; gives whether that was anything.
+    /// Reads without waiting. Returns false if the caller should wait for the socket.
     fn read_now(&mut self) -> Result<bool, End> {
-        let (room, exact) = self.read_room()?;
-        // Silence may have taken the buffer away meanwhile.
-        self.inbox.reserve(room);
-        match self.line.receive(&mut self.inbox, if exact { room } else { usize::MAX }) {
-            Ok(0) => Err(End::Gone),
-            Ok(n) => {
+        let length = self.frame_length()?.unwrap_or(0);
+        match self.inbox.receive(&mut self.line, length) {
+            Ok(None) => {
+                self.needs_memory = true;
+                Ok(true)
+            }
+            Ok(Some(0)) => Err(End::Gone),
+            Ok(Some(_)) => {
                 self.active = Instant::now();
                 // A silence that has taken the buffers has set the timer to when the connection is closed.
                 if self.active + RELEASE_AFTER < self.presence.timer().deadline() {
                     self.presence.timer().reset(self.active + RELEASE_AFTER);
-                }
-                if !exact && room <= n {
-                    self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
                 }
                 Ok(true)
             }
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => Ok(false),
             Err(e) => Err(e.into()),
         }
-    }
-
-    /// How much the next read may take, and whether it must not take more.
-    fn read_room(&self) -> Result<(usize, bool), End> {
-        let missing = self.frame_length()?.map_or(0, |length| (4 + length).saturating_sub(self.inbox.len()));
-        if missing < LARGE_FRAME_BYTES {
-            return Ok((self.read_bytes.max(missing), false));
-        }
-        // Memory follows what has really come, so that a length alone costs nothing.
-        Ok((missing.min(self.inbox.len().max(LARGE_FRAME_TRUSTED_BYTES)), true))
     }
 
     /// Waits until the socket can be read.
@@ -685,20 +657,18 @@ impl Connection {
     /// The timer of silence went off: it is set once a second at most, so a busy connection pays nothing for it.
     fn silent(&mut self) -> Result<(), End> {
         let quiet = self.active.elapsed();
-        let is_in_the_way = STALLED_AFTER <= quiet && self.share.as_ref().is_some_and(Share::is_wanted);
-        if self.presence.idle_max <= quiet || is_in_the_way {
+        if self.presence.idle_max <= quiet {
             return Err(End::Gone);
         }
         let closing = self.active + self.presence.idle_max;
         let next = if quiet < RELEASE_AFTER {
             closing.min(self.active + RELEASE_AFTER)
-        } else if self.inbox.is_empty() {
-            self.inbox = BytesMut::new();
-            self.read_bytes = READ_BYTES_MIN;
+        } else if self.inbox.bytes.is_empty() {
+            self.inbox.release();
             self.outbox.release();
             closing
         } else {
-            closing.min(Instant::now() + RELEASE_AFTER)
+            closing
         };
         self.presence.timer().reset(next);
         Ok(())

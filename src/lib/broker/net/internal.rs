@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_rustls::rustls::ServerConnection;
 
 use crate::broker::api::node::Node;
 use crate::broker::state::peers::Calling;
-use crate::client::peer::{Lane, admit, watch_for_silence};
+use crate::client::peer::{Lane, watch_for_silence};
 
 use super::connection::{self, Caller};
 use super::pending::PendingConnections;
@@ -24,15 +25,15 @@ pub async fn listen(listener: TcpListener, node: Arc<Node>) {
     let mut serving = JoinSet::new();
     loop {
         while serving.try_join_next().is_some() {}
-        let Ok((stream, from)) = listener.accept().await else {
+        let Ok((mut stream, from)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_REST).await;
             continue;
         };
         let (slot, node) = (pending.enter(from.ip()), node.clone());
         let supervisor = node.tasks.supervisor().clone();
         serving.spawn(supervisor.connection(Box::pin(async move {
-            let Some((stream, caller, back)) = slot.during(handshake(&node, stream)).await else { return };
-            let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), caller);
+            let Some((tls, caller, back)) = slot.during(Box::pin(handshake(&node, &mut stream))).await else { return };
+            let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), tls, caller);
             match back {
                 Some(by) => node.peers.while_called(by, serving).await,
                 None => serving.await,
@@ -42,16 +43,17 @@ pub async fn listen(listener: TcpListener, node: Arc<Node>) {
 }
 
 /// Waits for the caller's proof; nothing where it has none. The connection that a node keeps comes with the way back.
-async fn handshake(node: &Node, mut stream: TcpStream) -> Option<(TcpStream, Caller, Option<Calling>)> {
+async fn handshake(node: &Node, stream: &mut TcpStream) -> Option<(Option<Box<ServerConnection>>, Caller, Option<Calling>)> {
     let door = node.peers.door()?;
     let _ = stream.set_nodelay(true);
-    let admitted = tokio::time::timeout(ADMIT_MAX, admit(&mut stream, node.id(), &door)).await.ok()?.ok()?;
-    let Some(peer) = admitted.peer else { return Some((stream, Caller::Operator, None)) };
+    let (admitted, tls) = tokio::time::timeout(ADMIT_MAX, node.peers.security.accept(stream, node.id(), &door)).await.ok()?.ok()?;
+    let tls = tls.map(Box::new);
+    let Some(peer) = admitted.peer else { return Some((tls, Caller::Operator, None)) };
     // Else it would stay for ever where the caller has given it up unheard, and a follower would wait for an answer that is sent ever more seldom.
-    let _ = watch_for_silence(&stream);
+    let _ = watch_for_silence(stream);
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);
     let back = admitted.address.filter(|_| admitted.lane == Lane::Raft).map(|address| Calling { id: peer, address });
-    Some((stream, Caller::Node(peer, gate), back))
+    Some((tls, Caller::Node(peer, gate), back))
 }

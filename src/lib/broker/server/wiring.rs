@@ -18,7 +18,7 @@ use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::listener::Listener;
 use crate::broker::state::metadata::{Metadata, random_id};
-use crate::broker::state::peers::Peers;
+use crate::broker::state::peers::{PeerSecurity, Peers};
 use crate::broker::state::quotas::Quotas;
 use crate::broker::state::request_memory::RequestMemory;
 use crate::broker::state::sessions::FetchSessions;
@@ -42,10 +42,12 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     let metadata = Metadata::open(&config, &folder)?;
     let settings = metadata.config();
     let incarnation = random_id();
-    let peers = Peers::new(config.node_id, incarnation, internal_address, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
+    let mut peers =
+        Peers::new(config.node_id, incarnation, internal_address, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
     peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
     let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, folder.path())?;
     let partitions = Partitions::new(config.node_id, Arc::clone(&folder));
+    peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices()).map_err(StartError::Tls)?;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).expect("the system always has randomness");
     let sessions = FetchSessions::new(settings.fetch_sessions_max, u64::from_le_bytes(seed));
@@ -68,6 +70,9 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     });
     let txn_service =
         Arc::new(TxnService { runtime, peers: peers.clone(), group_service: group_service.clone(), transactions: transactions.clone() });
+    let is_configured = config.settings.contains_key("queued.max.request.bytes");
+    let request_bytes_max =
+        settings.queued_request_bytes_max.unwrap_or(if is_configured { usize::MAX } else { crate::os::usable_memory() / 8 });
     let node = Node {
         meter: config.http.is_some().then(RequestMetrics::new),
         config,
@@ -90,7 +95,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
         txn_service,
         flushes,
         pools: request_pools(),
-        request_memory: settings.queued_request_bytes_max.map(RequestMemory::new),
+        request_memory: RequestMemory::new(request_bytes_max),
         sessions: Mutex::new(sessions),
     };
     Ok((node, parts))

@@ -1,56 +1,97 @@
-//! How much memory the large requests of all clients may take while they arrive (`queued.max.request.bytes`, KIP-72). Must never know a socket.
+//! The memory budget for receiving client requests (`queued.max.request.bytes`, KIP-72).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, Notify};
 
-/// That of one node. As in Kafka a request is let in while any is left, so the limit is passed by less than one request, and none is too large
-/// for it or keeps smaller ones waiting for all of it.
+/// Each connection may use this much outside the budget, so heartbeats and offset commits never wait.
+pub const UNCOUNTED_BYTES: usize = 16 << 10;
+/// Requests up to this size do not queue behind larger ones.
+const MEDIUM_BYTES_MAX: usize = 256 << 10;
+
+/// The budget of one node.
 #[derive(Debug)]
 pub struct RequestMemory {
-    bytes_max: usize,
-    taken: AtomicUsize,
-    /// Held by whoever is next.
-    turn: Mutex<()>,
-    given_back: Notify,
+    /// For buffers that connections reuse. No connection waits for this pool, so a lease can be held indefinitely.
+    leases: Arc<Pool>,
+    medium: Arc<Pool>,
+    large: Arc<Pool>,
 }
 
-/// The memory of one request, until this is dropped.
+#[derive(Debug, Default)]
+struct Pool {
+    bytes_max: usize,
+    used: AtomicUsize,
+    /// A fair lock, held by the first waiter.
+    queue: Mutex<()>,
+    released: Notify,
+}
+
+/// A part of the budget, released on drop.
 #[derive(Debug)]
-pub struct Share {
-    of: Arc<RequestMemory>,
+pub struct Reservation {
+    pool: Arc<Pool>,
     bytes_len: usize,
+    /// How long it took to obtain.
+    pub waited: Duration,
 }
 
 impl RequestMemory {
-    /// One of so many bytes, at least 1.
-    pub fn new(bytes_max: usize) -> Arc<RequestMemory> {
-        Arc::new(RequestMemory { bytes_max, taken: AtomicUsize::new(0), turn: Mutex::new(()), given_back: Notify::new() })
+    pub fn new(bytes_max: usize) -> RequestMemory {
+        let pool = |divisor| Arc::new(Pool { bytes_max: bytes_max.div_ceil(divisor), ..Pool::default() });
+        RequestMemory { leases: pool(4), medium: pool(4), large: pool(2) }
     }
 
-    /// Waits, behind those who came before, until a request of so many bytes may be read.
-    pub async fn take(self: Arc<Self>, bytes_len: usize) -> Share {
-        let _turn = self.turn.lock().await;
-        while self.bytes_max <= self.taken.load(Ordering::Acquire) {
-            self.given_back.notified().await;
+    /// Returns an empty reservation for a reusable buffer.
+    pub fn lease(&self) -> Reservation {
+        Reservation { pool: Arc::clone(&self.leases), bytes_len: 0, waited: Duration::ZERO }
+    }
+
+    /// Reserves a whole request, in arrival order. As in Kafka, any free byte admits it, so no request is too large for the budget.
+    pub async fn reserve(&self, bytes_len: usize) -> Reservation {
+        let (pool, began) = (if bytes_len <= MEDIUM_BYTES_MAX { &self.medium } else { &self.large }, Instant::now());
+        let _first = pool.queue.lock().await;
+        while pool.used.load(Ordering::Acquire) >= pool.bytes_max {
+            pool.released.notified().await;
         }
-        self.taken.fetch_add(bytes_len, Ordering::AcqRel);
-        Share { of: Arc::clone(&self), bytes_len }
+        pool.used.fetch_add(bytes_len, Ordering::AcqRel);
+        Reservation { pool: Arc::clone(pool), bytes_len, waited: began.elapsed() }
     }
 }
 
-impl Share {
-    /// Whether somebody waits for memory.
-    pub fn is_wanted(&self) -> bool {
-        self.of.turn.try_lock().is_err()
+impl Reservation {
+    pub fn bytes_len(&self) -> usize {
+        self.bytes_len
+    }
+
+    /// Whether another request waits for the same pool.
+    pub fn is_contended(&self) -> bool {
+        self.pool.queue.try_lock().is_err()
+    }
+
+    /// Grows to at least `bytes_len` if the pool has that much free.
+    pub fn try_grow_to(&mut self, bytes_len: usize) -> bool {
+        let more = bytes_len.saturating_sub(self.bytes_len);
+        let add = |used: usize| Some(used + more).filter(|used| *used <= self.pool.bytes_max);
+        let fits = self.pool.used.try_update(Ordering::AcqRel, Ordering::Acquire, add).is_ok();
+        if fits {
+            self.bytes_len += more;
+        }
+        fits
+    }
+
+    /// Shrinks to zero.
+    pub fn release(&mut self) {
+        self.pool.used.fetch_sub(std::mem::take(&mut self.bytes_len), Ordering::AcqRel);
+        self.pool.released.notify_one();
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        self.of.taken.fetch_sub(self.bytes_len, Ordering::AcqRel);
-        self.of.given_back.notify_one();
+        self.release();
     }
 }
 
@@ -61,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    fn share_now(taking: &mut Pin<Box<impl Future<Output = Share>>>) -> Option<Share> {
+    fn share_now(taking: &mut Pin<Box<impl Future<Output = Reservation>>>) -> Option<Reservation> {
         match taking.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(share) => Some(share),
             Poll::Pending => None,
@@ -69,9 +110,20 @@ mod tests {
     }
 
     #[test]
+    fn leases_stay_within_their_pool_and_block_no_reservation() {
+        let memory = RequestMemory::new(40);
+        let (mut first, mut second) = (memory.lease(), memory.lease());
+        assert!(first.try_grow_to(6) && first.try_grow_to(10) && first.try_grow_to(3));
+        assert!(!second.try_grow_to(1));
+        assert!(share_now(&mut Box::pin(memory.reserve(5))).is_some());
+        drop(first);
+        assert!(second.try_grow_to(10));
+    }
+
+    #[test]
     fn requests_are_let_in_by_turns_while_anything_is_left() {
-        let memory = RequestMemory::new(10);
-        let [mut a, mut b, mut leaves, mut c, mut d] = [9, 100, 1, 1, 1].map(|bytes_len| Box::pin(Arc::clone(&memory).take(bytes_len)));
+        let memory = RequestMemory::new(40);
+        let [mut a, mut b, mut leaves, mut c, mut d] = [9, 100, 1, 1, 1].map(|bytes_len| Box::pin(memory.reserve(bytes_len)));
         let first = share_now(&mut a).expect("all is left");
         let second = share_now(&mut b).expect("one byte is left");
         assert!([&mut leaves, &mut c, &mut d].into_iter().all(|taking| share_now(taking).is_none()));

@@ -16,8 +16,11 @@ use crate::broker::config::listeners::{CLIENTS, OWN, set};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::security::trust::{self, Signed, Trusted};
-use crate::client::security::{KeyStore, StoreSource, TrustStore, bad};
+use crate::client::security::{KeyStore, SecurityConfig, StoreSource, TrustStore, bad};
 use crate::config::Settings;
+
+/// The first byte of a TLS connection.
+pub const HANDSHAKE_RECORD: u8 = 22;
 
 const TRUSTED: &str = "ssl.truststore.location";
 
@@ -62,6 +65,14 @@ impl Tls {
         Arc::clone(&made.1)
     }
 
+    /// The same stores, for connecting to another node.
+    pub(crate) fn client_config(&self) -> SecurityConfig {
+        let algorithm = self.settings.get("ssl.endpoint.identification.algorithm");
+        let any_name = algorithm.is_some_and(|name| name.is_empty() || name.eq_ignore_ascii_case("none"));
+        let (own, trusted) = stores(&self.settings);
+        SecurityConfig { tls: true, own, trusted, any_name, ..SecurityConfig::default() }
+    }
+
     /// The user that a certificate is for; `None` where no rule makes one of it.
     pub fn user_of(&self, certificate: &[u8]) -> Option<String> {
         // Between nodes no name stands for ANONYMOUS.
@@ -78,26 +89,30 @@ fn written(settings: &Settings) -> Written {
     [OWN, TRUSTED].map(|name| std::fs::metadata(set(settings, name)?).map(stamp).ok())
 }
 
-fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
-    let own = set(settings, OWN).ok_or_else(|| bad("this config is required", OWN))?;
-    let file = |path: &str| Some(StoreSource::File(path.to_owned()));
+fn stores(settings: &Settings) -> (KeyStore, TrustStore) {
+    let file = |name| set(settings, name).map(|path| StoreSource::File(path.to_owned()));
     let password = |name| set(settings, name).map(Password::new);
+    let own =
+        KeyStore { source: file(OWN), key: None, password: password("ssl.keystore.password"), key_password: password("ssl.key.password") };
+    (own, TrustStore { source: file(TRUSTED), password: password("ssl.truststore.password") })
+}
+
+fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
+    set(settings, OWN).ok_or_else(|| bad("this config is required", OWN))?;
+    let (store, trusted) = stores(settings);
     let builder = ServerConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| bad(error, "TLS"))?;
     let asked = set(settings, CLIENTS).unwrap_or("none");
     let builder = match asked {
         "none" => builder.with_no_client_auth(),
         asked => {
-            let trusted =
-                set(settings, TRUSTED).ok_or_else(|| bad(format!("set {TRUSTED} to the CAs that sign client certificates"), CLIENTS))?;
-            let trusted = TrustStore { source: file(trusted), password: password("ssl.truststore.password") }.read()?;
+            set(settings, TRUSTED).ok_or_else(|| bad(format!("set {TRUSTED} to the CAs that sign client certificates"), CLIENTS))?;
+            let trusted = trusted.read()?;
             let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.authorities), trust::provider()).build().ok();
             let (subjects, is_required) = (trusted.subjects(), asked != "requested");
             builder.with_client_cert_verifier(Arc::new(Clients { trusted, chains, subjects, is_required }))
         }
     };
-    let store =
-        KeyStore { source: file(own), key: None, password: password("ssl.keystore.password"), key_password: password("ssl.key.password") };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(store.read()?.expect("it has a source"))));
     if asked != "none" {
         // Who resumes a session shows no certificate, so one that has expired would be good for ever.

@@ -54,6 +54,22 @@ pub(crate) enum Notice {
     Moving,
     #[error("handshake with node {id} at {address} failed: {why}{}", if *why == Refused::Cluster { TWO_CLUSTERS } else { "" })]
     Refused { id: BrokerId, address: String, why: Refused },
+    #[error("cannot establish TLS with node {id} at {address}: {why}; check inter.broker.tls.mode and the certificates on both nodes")]
+    PeerTls { id: BrokerId, address: String, why: String },
+    #[error("{key} selects TLS, but plaintext between nodes is allowed until inter.broker.tls.mode is 'require'")]
+    PeerTlsOptional { key: &'static str },
+    #[error(
+        "the authorizer of node {id} ({theirs}) differs from this node's ({ours}): clients can use the more permissive node; set the same \
+         authorizer.class.name, super.users and allow.everyone.if.no.acl.found on all nodes"
+    )]
+    AuthorizerMismatch { id: BrokerId, ours: String, theirs: String },
+    #[error("{tp}: skipped {count} undecodable record(s), the first at offset {at} ({why}): groups or transactions may have older state")]
+    SkippedRecords { tp: TopicPartition, count: u64, at: i64, why: String },
+    #[error(
+        "{tp}: the record at offset {at} was written by a newer version of klog (record version {version}): the partition's groups or \
+         transactions are unavailable until a node with that version leads it"
+    )]
+    NewerRecord { tp: TopicPartition, at: i64, version: i16 },
     #[error("the node is not ready: waiting for a majority of the voters and for registration with the controller{0}")]
     Waits(String),
     #[error("{}: a log file is missing and reads fail: restore it. A restart rebuilds missing indexes but skips a missing segment", folder.display())]
@@ -103,6 +119,11 @@ impl Notice {
             Notice::Standstill => (Level::ERROR, "metadata_stalled"),
             Notice::Moving => (Level::INFO, "metadata_resumed"),
             Notice::Refused { .. } => (Level::WARN, "peer_handshake_failed"),
+            Notice::PeerTls { .. } => (Level::WARN, "peer_tls_failed"),
+            Notice::PeerTlsOptional { .. } => (Level::WARN, "peer_tls_optional"),
+            Notice::AuthorizerMismatch { .. } => (Level::WARN, "authorizer_mismatch"),
+            Notice::SkippedRecords { .. } => (Level::ERROR, "coordinator_records_skipped"),
+            Notice::NewerRecord { .. } => (Level::ERROR, "coordinator_load_failed"),
             Notice::Waits(_) => (Level::WARN, "waiting_for_quorum"),
             Notice::Vanished { .. } => (Level::ERROR, "file_missing"),
             Notice::Failed { .. } => (Level::ERROR, "io_error"),
@@ -176,6 +197,10 @@ pub(crate) enum CloseReason {
     TooLong,
     #[error("too many connections from its IP address (max.connections.per.ip)")]
     TooMany,
+    #[error("it sent a request too slowly while others waited for memory (queued.max.request.bytes)")]
+    TooSlow,
+    #[error("there is not enough memory to receive its request; add memory or lower socket.request.max.bytes")]
+    OutOfMemory,
 }
 
 /// A failed authorization check. The response does not tell the client which permission it lacks.

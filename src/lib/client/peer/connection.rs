@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use nix::sys::socket::{setsockopt, sockopt};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
+use tokio_rustls::client::TlsStream;
 
 use super::gate::Gate;
 use super::handshake::{Door, dial};
@@ -64,6 +65,31 @@ struct Outgoing {
     asks: Option<i32>,
 }
 
+type WriteHalf = Box<dyn AsyncWrite + Unpin + Send>;
+
+enum Incoming {
+    Plain(OwnedReadHalf),
+    Tls(ReadHalf<TlsStream<TcpStream>>),
+}
+
+impl Incoming {
+    /// Waits for bytes and for an open gate. May return `WouldBlock`.
+    async fn read(&mut self, inbox: &mut BytesMut, gate: &mut Gate) -> io::Result<usize> {
+        match self {
+            Incoming::Plain(socket) => {
+                socket.readable().await?;
+                gate.pass().await;
+                socket.try_read_buf(inbox)
+            }
+            Incoming::Tls(stream) => {
+                let read = stream.read_buf(inbox).await;
+                gate.pass().await;
+                read
+            }
+        }
+    }
+}
+
 impl Shared {
     fn waiting(&self) -> MutexGuard<'_, Option<HashMap<i32, oneshot::Sender<Bytes>>>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
@@ -93,6 +119,17 @@ impl PeerConnection {
         // Without them it is only later that a cut line is noticed.
         let _ = watch_for_silence(&stream);
         let (reading, writing) = stream.into_split();
+        PeerConnection::start(Incoming::Plain(reading), Box::new(writing), peer, gate)
+    }
+
+    /// Like [`Self::over`], for a TLS connection.
+    pub(crate) fn over_tls(stream: TlsStream<TcpStream>, peer: BrokerId, gate: Gate) -> PeerConnection {
+        let _ = watch_for_silence(stream.get_ref().0);
+        let (reading, writing) = tokio::io::split(stream);
+        PeerConnection::start(Incoming::Tls(reading), Box::new(writing), peer, gate)
+    }
+
+    fn start(reading: Incoming, writing: WriteHalf, peer: BrokerId, gate: Gate) -> PeerConnection {
         let (sender, ended) = watch::channel(false);
         let shared = Arc::new(Shared { waiting: Mutex::new(Some(HashMap::new())), ended: sender });
         let (outgoing, inbox) = mpsc::channel(limits::PEER_MESSAGES_QUEUED_MAX);
@@ -183,7 +220,7 @@ fn frame<R: Request>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> 
     frame
 }
 
-async fn write_all(mut socket: OwnedWriteHalf, mut inbox: mpsc::Receiver<Outgoing>, mut gate: Gate, shared: Arc<Shared>) {
+async fn write_all(mut socket: WriteHalf, mut inbox: mpsc::Receiver<Outgoing>, mut gate: Gate, shared: Arc<Shared>) {
     while let Some(first) = inbox.recv().await {
         let delay = gate.delay();
         if !delay.is_zero() {
@@ -201,16 +238,16 @@ async fn write_all(mut socket: OwnedWriteHalf, mut inbox: mpsc::Receiver<Outgoin
                 frame.extend_from_slice(&next.frame);
             }
         }
-        if socket.write_all(&frame).await.is_err() {
+        if socket.write_all(&frame).await.is_err() || socket.flush().await.is_err() {
             return shared.end();
         }
     }
 }
 
-async fn read_all(socket: OwnedReadHalf, mut gate: Gate, shared: Arc<Shared>) {
+async fn read_all(mut socket: Incoming, mut gate: Gate, shared: Arc<Shared>) {
     let mut inbox = BytesMut::new();
     loop {
-        let frame = read_frame(socket.as_ref(), &mut inbox, limits::ANSWER_BYTES_MAX, &mut gate).await;
+        let frame = read_frame(&mut socket, &mut inbox, limits::ANSWER_BYTES_MAX, &mut gate).await;
         let Some((correlation, frame)) = frame.ok().and_then(|frame| Some((correlation_of(&frame).ok()?, frame))) else {
             return shared.end();
         };
@@ -228,7 +265,7 @@ fn correlation_of(frame: &Bytes) -> Result<i32, DecodeError> {
 
 /// Reads one frame of at most `bytes_max` bytes, without its length; what follows it stays in `inbox`. Nothing is read while the gate is
 /// shut. Memory grows with what has come, not with what a length promises.
-async fn read_frame(socket: &TcpStream, inbox: &mut BytesMut, bytes_max: usize, gate: &mut Gate) -> io::Result<Bytes> {
+async fn read_frame(socket: &mut Incoming, inbox: &mut BytesMut, bytes_max: usize, gate: &mut Gate) -> io::Result<Bytes> {
     loop {
         let missing = match inbox.first_chunk::<4>() {
             None => 4 - inbox.len(),
@@ -243,9 +280,7 @@ async fn read_frame(socket: &TcpStream, inbox: &mut BytesMut, bytes_max: usize, 
             }
         };
         inbox.reserve(missing.clamp(READ_BYTES_MIN, READ_BYTES_TRUSTED.max(inbox.len())));
-        socket.readable().await?;
-        gate.pass().await;
-        match socket.try_read_buf(inbox) {
+        match socket.read(inbox, gate).await {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Ok(_) => (),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => (),

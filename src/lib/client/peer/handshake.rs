@@ -8,16 +8,24 @@
 //! | listener | `Verdict` | 0 and the same with another label, or why not |
 //!
 //! The dialer proves first, so nobody gets anything made with the secret who does not know it. Who is refused after its proof learns why.
-//! What follows on the connection is neither encrypted nor signed: the secret keeps strangers out, not those who sit on the wire.
-//! Must never know what a connection is used for.
+//! Without TLS, what follows is neither encrypted nor signed. With TLS, the handshake runs inside it.
+//!
+//! `Hello` and `Challenge` each carry a range of protocol versions, and the connection uses the highest that is in both. The proofs
+//! cover both ranges. A version 1 node ignores the tagged fields and requires `Hello::version` to be 1, so that field is the minimum.
+//!
+//! | version | adds |
+//! |---|---|
+//! | 2 | Version ranges, `Verdict::authorizer`, the outcome `TLS_REQUIRED` |
 
 use std::fmt;
+use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::{Lane, PeerError, Refused};
@@ -26,9 +34,12 @@ use crate::types::{BrokerId, Uuid, limits};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
 const MAGIC: &str = "klog";
-const VERSION: i16 = 1;
+/// The protocol versions that this build supports.
+const VERSIONS: RangeInclusive<i16> = 1..=2;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
+/// Follows the numbers of [`Refused`].
+const TLS_REQUIRED: i8 = 6;
 /// Who has no node id: somebody with the secret, such as the launcher.
 const OPERATOR: i32 = -1;
 const ENCODING: Version = Version { number: 0, flexible: true };
@@ -37,10 +48,14 @@ message! {
     Hello {
         magic: String => 0.., version: i16 => 0.., from: i32 => 0.., to: i32 => 0.., cluster: Uuid => 0.., lane: i8 => 0.., nonce: Bytes => 0..,
         address: Option<String> => 0..; tag 0; null 0..,
+        version_max: i16 => 0..; tag 1,
     }
-    Challenge { from: i32 => 0.., cluster: Uuid => 0.., incarnation: Uuid => 0.., nonce: Bytes => 0.. }
+    Challenge {
+        from: i32 => 0.., cluster: Uuid => 0.., incarnation: Uuid => 0.., nonce: Bytes => 0..,
+        version_min: i16 => 0..; tag 0, version_max: i16 => 0..; tag 1,
+    }
     Proof { mac: Bytes => 0.. }
-    Verdict { outcome: i8 => 0.., mac: Bytes => 0.. }
+    Verdict { outcome: i8 => 0.., mac: Bytes => 0.., authorizer: String => 0..; tag 0 }
 }
 
 /// What the nodes of one cluster know and nobody else.
@@ -120,15 +135,54 @@ pub struct Met {
     pub cluster: Uuid,
 }
 
+/// What the dialer learns from a handshake.
+#[derive(Debug)]
+pub(crate) struct PeerInfo {
+    pub incarnation: Uuid,
+    pub cluster: Uuid,
+    /// The negotiated protocol version.
+    pub version: i16,
+    /// See [`AcceptOptions::authorizer`]. `None` in version 1.
+    pub authorizer: Option<String>,
+}
+
+/// The listener's handshake parameters beyond its [`Door`].
+#[derive(Clone, Copy, Default)]
+pub(crate) struct AcceptOptions<'a> {
+    /// A short description of the node's authorizer, which the dialer compares with its own.
+    pub authorizer: &'a str,
+    /// Rejects nodes because the connection lacks TLS.
+    pub nodes_need_tls: bool,
+    /// The same for callers without a node id.
+    pub operators_need_tls: bool,
+}
+
+/// A connection with or without TLS.
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Transport for T {}
+
 /// Connects to a node and proves who we are. There is no deadline here: a paused node answers when it runs again.
 pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Result<Met, PeerError> {
+    let mut stream = connect_to(address).await?;
+    let PeerInfo { incarnation, cluster, .. } = initiate(&mut stream, to, lane, door).await?;
+    Ok(Met { stream, incarnation, cluster })
+}
+
+pub(crate) async fn connect_to(address: &str) -> Result<TcpStream, PeerError> {
     let connected =
         async { first_met(look_up(address).await?, connect, Weight::of).await.map_err(|failed| failed.unwrap_or_else(nowhere)) };
-    let mut stream = connected.await.map_err(|source| PeerError::Connect { address: address.to_owned(), source })?;
+    let stream = connected.await.map_err(|source| PeerError::Connect { address: address.to_owned(), source })?;
     let _ = stream.set_nodelay(true);
+    Ok(stream)
+}
+
+/// Runs the dialer's side of the handshake.
+pub(crate) async fn initiate(stream: &mut dyn Transport, to: BrokerId, lane: Lane, door: &Door) -> Result<PeerInfo, PeerError> {
     let hello = encode(&Hello {
         magic: MAGIC.to_owned(),
-        version: VERSION,
+        version: *VERSIONS.start(),
+        version_max: *VERSIONS.end(),
         from: door.me.map_or(OPERATOR, BrokerId::get),
         to: to.get(),
         cluster: door.cluster,
@@ -136,15 +190,18 @@ pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Resul
         nonce: nonce(),
         address: door.address.clone(),
     });
-    send(&mut stream, &hello).await?;
-    let challenge = receive(&mut stream).await?;
+    send(stream, &hello).await?;
+    let challenge = receive(stream).await?;
     let listener: Challenge = decode(&challenge)?;
     if listener.nonce.len() != NONCE_LEN {
         return Err(DecodeError::BadLength.into());
     }
     let proof = Proof { mac: door.secret.proof(DIALER, &hello, &challenge) };
-    send(&mut stream, &encode(&proof)).await?;
-    let verdict: Verdict = decode(&receive(&mut stream).await?)?;
+    send(stream, &encode(&proof)).await?;
+    let verdict: Verdict = decode(&receive(stream).await?)?;
+    if verdict.outcome == TLS_REQUIRED {
+        return Err(tls_required());
+    }
     if verdict.outcome != ACCEPTED {
         return Err(Refused::of(verdict.outcome).unwrap_or(Refused::Version).into());
     }
@@ -153,31 +210,66 @@ pub async fn dial(address: &str, to: BrokerId, lane: Lane, door: &Door) -> Resul
         return Err(Refused::Node.into());
     }
     check_cluster(door.cluster, listener.cluster)?;
-    Ok(Met { stream, incarnation: listener.incarnation, cluster: listener.cluster })
+    let version = negotiate(listener.version_min, listener.version_max)?;
+    let authorizer = (version >= 2).then_some(verdict.authorizer);
+    Ok(PeerInfo { incarnation: listener.incarnation, cluster: listener.cluster, version, authorizer })
+}
+
+/// Returns the highest version that both sides support. A bound that the peer did not send is 0.
+fn negotiate(peer_min: i16, peer_max: i16) -> Result<i16, Refused> {
+    let version = peer_max.max(1).min(*VERSIONS.end());
+    (version >= peer_min.max(*VERSIONS.start())).then_some(version).ok_or(Refused::Version)
+}
+
+fn tls_required() -> PeerError {
+    io::Error::new(io::ErrorKind::PermissionDenied, "the node accepts only TLS connections").into()
 }
 
 /// Lets the other side of a connection prove who it is. The caller sets a deadline: a stranger may say nothing for ever.
 pub async fn admit(stream: &mut TcpStream, me: BrokerId, door: &Door) -> Result<Admitted, PeerError> {
+    accept(stream, me, door, AcceptOptions::default()).await
+}
+
+/// Runs the listener's side of the handshake.
+pub(crate) async fn accept(
+    stream: &mut dyn Transport,
+    me: BrokerId,
+    door: &Door,
+    options: AcceptOptions<'_>,
+) -> Result<Admitted, PeerError> {
     let hello = receive(stream).await?;
     let dialer: Hello = decode(&hello)?;
     if dialer.magic != MAGIC || dialer.nonce.len() != NONCE_LEN {
         return Err(DecodeError::BadLength.into());
     }
-    let challenge = encode(&Challenge { from: me.get(), cluster: door.cluster, incarnation: door.incarnation, nonce: nonce() });
+    let challenge = encode(&Challenge {
+        from: me.get(),
+        cluster: door.cluster,
+        incarnation: door.incarnation,
+        nonce: nonce(),
+        version_min: *VERSIONS.start(),
+        version_max: *VERSIONS.end(),
+    });
     send(stream, &challenge).await?;
     let proof: Proof = decode(&receive(stream).await?)?;
     let judged = door.secret.check(DIALER, &hello, &challenge, &proof.mac).and_then(|()| admit_judge(me, door.cluster, &dialer));
+    let needs_tls = if BrokerId::new(dialer.from).is_some() { options.nodes_need_tls } else { options.operators_need_tls };
     let verdict = match &judged {
-        Ok(_) => Verdict { outcome: ACCEPTED, mac: door.secret.proof(LISTENER, &hello, &challenge) },
-        Err(refused) => Verdict { outcome: refused.number(), mac: Bytes::new() },
+        Ok(_) if needs_tls => Verdict { outcome: TLS_REQUIRED, ..Verdict::default() },
+        Ok(_) => {
+            Verdict { outcome: ACCEPTED, mac: door.secret.proof(LISTENER, &hello, &challenge), authorizer: options.authorizer.to_owned() }
+        }
+        Err(refused) => Verdict { outcome: refused.number(), ..Verdict::default() },
     };
     send(stream, &encode(&verdict)).await?;
-    Ok(judged?)
+    let admitted = judged?;
+    if needs_tls { Err(tls_required()) } else { Ok(admitted) }
 }
 
 /// Whether one who knows the secret may come in.
 fn admit_judge(me: BrokerId, cluster: Uuid, dialer: &Hello) -> Result<Admitted, Refused> {
-    let lane = Lane::of(dialer.lane).filter(|_| dialer.version == VERSION).ok_or(Refused::Version)?;
+    negotiate(dialer.version, dialer.version_max)?;
+    let lane = Lane::of(dialer.lane).ok_or(Refused::Version)?;
     if dialer.to != me.get() {
         return Err(Refused::Node);
     }
@@ -210,14 +302,15 @@ fn decode<M: Wire>(bytes: &Bytes) -> Result<M, DecodeError> {
     M::get(ENCODING, &mut Reader::new(bytes.clone()))
 }
 
-async fn send(stream: &mut TcpStream, message: &[u8]) -> Result<(), PeerError> {
+async fn send(stream: &mut dyn Transport, message: &[u8]) -> Result<(), PeerError> {
     let mut frame = u32::try_from(message.len()).expect("these are short").to_be_bytes().to_vec();
     frame.extend_from_slice(message);
-    Ok(stream.write_all(&frame).await?)
+    stream.write_all(&frame).await?;
+    Ok(stream.flush().await?)
 }
 
 /// Reads one message and not a byte more, for what follows belongs to others.
-async fn receive(stream: &mut TcpStream) -> Result<Bytes, PeerError> {
+async fn receive(stream: &mut dyn Transport) -> Result<Bytes, PeerError> {
     let len = stream.read_u32().await?;
     let len = usize::try_from(len).ok().filter(|len| *len <= limits::HANDSHAKE_BYTES_MAX).ok_or(DecodeError::BadLength)?;
     let mut message = vec![0; len];
@@ -291,7 +384,7 @@ mod tests {
             send(&mut stream, &encode(&Challenge { from: 2, nonce: nonce(), ..Challenge::default() })).await.expect("sends");
             let proof: Proof = decode(&receive(&mut stream).await.expect("a proof")).expect("decodes");
             // What it was just shown is the best that it has.
-            send(&mut stream, &encode(&Verdict { outcome: ACCEPTED, mac: proof.mac })).await.expect("sends");
+            send(&mut stream, &encode(&Verdict { outcome: ACCEPTED, mac: proof.mac, ..Verdict::default() })).await.expect("sends");
         };
         let door = door(1, 7, "s");
         let (dialed, ()) = tokio::join!(dial(&address, id(2), Lane::Raft, &door), accepting);
@@ -316,6 +409,39 @@ mod tests {
             let listener = door(2, 7, "s");
             let admitted = tokio::time::timeout(Duration::from_secs(10), admit(&mut stream, id(2), &listener)).await;
             assert!(matches!(admitted, Ok(Err(PeerError::Malformed(_)))), "{admitted:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_listener_accepts_any_overlapping_version_range() {
+        for (version, version_max, expected) in [(1, 0, ACCEPTED), (1, 9, ACCEPTED), (2, 9, ACCEPTED), (3, 9, Refused::Version.number())] {
+            let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), door(2, 7, "s"));
+            let dialing = async {
+                let hello = encode(&Hello { magic: MAGIC.to_owned(), version, version_max, to: 2, nonce: nonce(), ..Hello::default() });
+                send(&mut theirs, &hello).await.expect("sends");
+                let mac = door.secret.proof(DIALER, &hello, &receive(&mut theirs).await.expect("a challenge"));
+                send(&mut theirs, &encode(&Proof { mac })).await.expect("sends");
+                decode::<Verdict>(&receive(&mut theirs).await.expect("a verdict")).expect("decodes").outcome
+            };
+            let (outcome, admitted) = tokio::join!(dialing, accept(&mut ours, id(2), &door, AcceptOptions::default()));
+            assert_eq!((outcome, admitted.is_ok()), (expected, expected == ACCEPTED), "{version}..={version_max}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_dialer_uses_the_highest_common_version() {
+        for (version_min, version_max, expected) in [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(2)), (3, 9, None)] {
+            let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), door(1, 7, "s"));
+            let accepting = async {
+                let hello = receive(&mut theirs).await.expect("a hello");
+                assert_eq!(decode::<Hello>(&hello).expect("decodes").version, 1, "the first release accepts no other value");
+                let challenge = encode(&Challenge { from: 2, nonce: nonce(), version_min, version_max, ..Challenge::default() });
+                send(&mut theirs, &challenge).await.expect("sends");
+                let mac = door.secret.proof(LISTENER, &hello, &challenge);
+                send(&mut theirs, &encode(&Verdict { mac, ..Verdict::default() })).await.expect("sends");
+            };
+            let (peer, ()) = tokio::join!(initiate(&mut ours, id(2), Lane::Raft, &door), accepting);
+            assert_eq!(peer.ok().map(|peer| peer.version), expected, "{version_min}..={version_max}");
         }
     }
 

@@ -7,6 +7,7 @@ mod handshake;
 
 pub use connection::{PeerConnection, watch_for_silence};
 pub use gate::{Fault, Gate};
+pub(crate) use handshake::{AcceptOptions, PeerInfo, accept, connect_to, initiate};
 pub use handshake::{Admitted, Door, Met, Secret, admit, dial};
 
 use std::io;
@@ -71,8 +72,8 @@ pub enum Refused {
     /// It says that it is the node that it called.
     #[error("both nodes have the same node id")]
     Same,
-    /// It speaks another version of the handshake.
-    #[error("the inter-broker protocol versions differ")]
+    /// The version ranges do not overlap.
+    #[error("the nodes have no inter-broker protocol version in common; upgrade the older node")]
     Version,
 }
 

@@ -186,11 +186,25 @@ impl BatchBuilder {
     }
 
     /// The batch's bytes: base offset 0, leader epoch −1, checksum set.
-    pub fn finish(mut self) -> Vec<u8> {
+    pub fn finish(self) -> Vec<u8> {
+        self.finish_into(Vec::new())
+    }
+
+    /// Like [`Self::finish`], but returns `None` if there is no memory for the compressed batch.
+    pub(crate) fn try_finish(self) -> Option<Vec<u8>> {
+        let mut packed = Vec::new();
+        if self.options.compression != Compression::None {
+            // Snappy has the largest worst case: a sixth more than its input, plus framing.
+            packed.try_reserve_exact(self.bytes.len() + self.bytes.len() / 5 + 128).ok()?;
+        }
+        Some(self.finish_into(packed))
+    }
+
+    fn finish_into(mut self, mut packed: Vec<u8>) -> Vec<u8> {
         let mut batch = match self.options.compression {
             Compression::None => std::mem::take(&mut self.bytes),
             codec @ (Compression::Gzip | Compression::Snappy | Compression::Lz4 | Compression::Zstd) => {
-                let mut packed = vec![0; HEADER_LEN];
+                packed.resize(HEADER_LEN, 0);
                 compress(codec, self.options.level, self.bytes.get(HEADER_LEN..).unwrap_or_default(), &mut packed);
                 packed
             }

@@ -4,7 +4,7 @@
 //! `82 53 4e 41 50 50 59 00`, version and lowest compatible version (i32 each, 1), then blocks of (length i32, bare snappy).
 
 use std::fmt;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 
 use super::RecordError;
 use crate::types::limits;
@@ -115,6 +115,8 @@ fn compress_snappy(bytes: &[u8], out: &mut Vec<u8>) {
 
 /// Unpacks `bytes` to at most `bytes_max`, and never to more than [`limits::UNCOMPRESSED_BYTES_MAX`].
 /// Memory is taken as bytes come out, never because a header announces them.
+///
+/// If memory runs out, the error is [`RecordError::TooLarge`] with a `bytes_max` below the requested one.
 pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, RecordError> {
     let bytes_max = bytes_max.min(limits::UNCOMPRESSED_BYTES_MAX);
     let bad = RecordError::BadCompression { codec: compression };
@@ -133,13 +135,22 @@ pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> R
 
 fn read_all(reader: impl Read, packed_len: usize, bytes_max: usize, bad: RecordError) -> Result<Vec<u8>, RecordError> {
     // Room for what records usually shrink to; more comes only with more bytes.
-    let mut out = Vec::with_capacity(packed_len.saturating_mul(4).min(bytes_max));
+    let mut out = Vec::new();
+    // If this estimate does not fit, the actual size still may.
+    let _ = out.try_reserve_exact(packed_len.saturating_mul(4).min(bytes_max));
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
-    reader.take(limit).read_to_end(&mut out).map_err(|_| bad)?;
+    if let Err(error) = reader.take(limit).read_to_end(&mut out) {
+        return Err(if is_out_of_memory(&error) { RecordError::TooLarge { bytes_max: out.len().min(bytes_max) } } else { bad });
+    }
     if bytes_max < out.len() {
         return Err(RecordError::TooLarge { bytes_max });
     }
     Ok(out)
+}
+
+fn is_out_of_memory(error: &io::Error) -> bool {
+    // The zstd crate keeps only the text of the C library's error code.
+    error.kind() == io::ErrorKind::OutOfMemory || error.to_string().contains("not enough memory")
 }
 
 fn decompress_snappy(bytes: &[u8], bytes_max: usize, bad: RecordError) -> Result<Vec<u8>, RecordError> {
@@ -176,6 +187,7 @@ fn decompress_snappy_block(block: &[u8], out: &mut Vec<u8>, bytes_max: usize, ba
     if bytes_max - start < length {
         return Err(RecordError::TooLarge { bytes_max });
     }
+    out.try_reserve(length).map_err(|_| RecordError::TooLarge { bytes_max: start })?;
     out.resize(start + length, 0);
     let place = out.get_mut(start..).unwrap_or_default();
     snap::raw::Decoder::new().decompress(block, place).map_err(|_| bad)?;

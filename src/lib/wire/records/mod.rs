@@ -84,7 +84,7 @@ pub enum RecordError {
         /// What they should be packed by.
         codec: Compression,
     },
-    /// Unpacked, the records would pass the caller's limit.
+    /// The decompressed records exceed the caller's limit, or the available memory. The batch may be valid.
     #[error("the records decompress to more than {bytes_max} bytes")]
     TooLarge {
         /// The limit.

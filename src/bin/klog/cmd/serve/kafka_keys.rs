@@ -1,10 +1,8 @@
 //! Kafka's keys for where a node listens, who it is and where its data lies, as the flags of `klog serve` that say the same.
 //! Must never know what a flag does.
 
-use klog::broker::protocol_of;
-use klog::config::{Settings, items_of};
+use klog::config::Settings;
 
-use crate::exit::Failure;
 use crate::flags::items;
 
 /// The flag that a key stands for and its value there, or why klog cannot do that. Nothing where the key is a setting like any other, or `set`
@@ -18,19 +16,6 @@ pub fn flag_of(key: &str, value: &str, set: &Settings) -> Option<(&'static str, 
         "controller.quorum.voters" if items(value).next().is_some() => ("peers", Ok(value.to_owned())),
         _ => return None,
     })
-}
-
-/// What nodes say to each other is never in TLS, and nobody is to start without the TLS that was named.
-pub fn check_between_nodes(set: &Settings) -> Result<(), Failure> {
-    for key in ["security.inter.broker.protocol", "inter.broker.listener.name", "controller.listener.names"] {
-        if items_of(set, key).any(|name| protocol_of(set, name).to_ascii_uppercase().ends_with("SSL")) {
-            return Err(Failure::usage(format!("{key} requires TLS between nodes, which is not supported")).hint(
-                "use PLAINTEXT (see listener.security.protocol.map): \
-                 nodes authenticate with the cluster secret, and records are sent unencrypted",
-            ));
-        }
-    }
-    Ok(())
 }
 
 /// The one thing in a list.

@@ -1,9 +1,11 @@
-//! Requests that only the controller can answer: served here while this node is it, else sent there whole, as they came, and asked again over
+//! Requests that only the controller can answer: served here while this node is it, else authorized here and sent there, and asked again over
 //! a change of controllers. The answer goes out when this node shows what it speaks of. Must never know what is asked.
 //!
 //! A controller that is lost while it works may have carried the request out all the same, and the next one is asked the same again. Each
 //! request has a name of its own that goes with it, by which topics that it has created are known as its own. What else is asked twice is
 //! done when it is found done (`Context::is_sent_again`): a topic to be deleted may be gone already.
+
+mod screen;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,10 +68,10 @@ forwarded! {
 
 /// Has the current controller handle a client's request.
 pub async fn serve(cx: Arc<Context>, responder: Responder, frame: Bytes) -> Result<ResponseBuffer, Close> {
-    ask_controller(&cx, frame).await.inspect(|encoded| responder.record(&cx, || first_error_code(responder, encoded)))
+    ask_controller(&cx, responder, frame).await.inspect(|encoded| responder.record(&cx, || first_error_code(responder, encoded)))
 }
 
-async fn ask_controller(cx: &Context, frame: Bytes) -> Result<ResponseBuffer, Close> {
+async fn ask_controller(cx: &Context, responder: Responder, frame: Bytes) -> Result<ResponseBuffer, Close> {
     let node = cx.node.clone();
     let give_up = Instant::now() + LOOK_MAX;
     let request = random_id();
@@ -84,13 +86,19 @@ async fn ask_controller(cx: &Context, frame: Bytes) -> Result<ResponseBuffer, Cl
             }
             earlier_count += 1;
         } else if let Some(leader) = role.leader.filter(|leader| *leader != node.id()) {
+            let screened = screen::screen(&cx, responder, &frame)?;
+            let Some(allowed) = screened.allowed else { return here(&cx, frame).await };
             let answered = tokio::select! {
-                answered = there(&cx, leader, &frame) => answered,
+                answered = there(&cx, leader, &allowed) => answered,
                 // It may be paused or cut off: the next controller is asked the same.
                 _ = node.quorum.roles.changed_from(role) => None,
             };
             if let Some(response) = answered {
-                return finish(&cx, &response).await;
+                let denied = match screened.denied {
+                    Some(denied) => Some(here(&cx, denied).await?),
+                    None => None,
+                };
+                return screen::merge(&cx, responder, finish(&cx, &response).await?, denied);
             }
             earlier_count += 1;
         }

@@ -78,12 +78,16 @@ pub fn broker_named(cx: &Context, name: &str) -> Result<Option<BrokerId>, Failur
 
 /// Whether the client may do that with a resource's settings.
 pub fn may(cx: &Context, operation: AclOperation, resource_type: i8, name: &str) -> Result<(), Failure> {
-    let on = match resource_type {
+    cx.may(operation, config_resource(resource_type, name)).map_err(|code| (code, NOT_AUTHORIZED.to_owned()))
+}
+
+/// The ACL resource that guards a config resource.
+pub fn config_resource(resource_type: i8, name: &str) -> On<'_> {
+    match resource_type {
         kind::TOPIC => On::Topic(name),
         kind::GROUP => On::Group(name),
         _ => On::Cluster,
-    };
-    cx.may(operation, on).map_err(|code| (code, NOT_AUTHORIZED.to_owned()))
+    }
 }
 
 /// What a change of that resource would change.

@@ -17,7 +17,7 @@ use crate::broker::drivers::txn::{InTxn, unverified};
 use crate::broker::storage::partition::{Partition, WriteError, Written};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
-use crate::log::{AppendError, InvalidBatch, ValidBatch, ValidateRules, validate_within};
+use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidateRules, validate_within};
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
@@ -423,6 +423,14 @@ fn store(
         let error_message = Some("an earlier batch from this producer was rejected and must be retried first".to_owned());
         return Err(ResponsePartitionResponse { error_message, ..refused(ErrorCode::NotEnoughReplicas) }.into());
     }
+    let producer_id = batch.header.producer_id;
+    if producer_id >= 0
+        && Log::is_producer_state_full()
+        && partition.marks(None).is_ok()
+        && partition.with_log(|log| log.admits_producer(producer_id)) == Some(false)
+    {
+        return Err(out_of_memory("to track another idempotent producer"));
+    }
     let written = match coalescer.more {
         true => partition.gather(&batch, acks, tick, now).inspect(|_| coalescer.gathered(partition)),
         false => partition.append(&batch, acks, tick, now),
@@ -432,6 +440,12 @@ fn store(
         Err(WriteError::Append(AppendError::NoTransaction { .. })) => Err(NotWritten::Opens(Arc::clone(partition), Box::new(batch))),
         Err(error) => Err(not_written(&error).into()),
     }
+}
+
+/// Kafka has no error code for this. All clients retry after a storage error.
+fn out_of_memory(purpose: &str) -> NotWritten {
+    let error_message = Some(format!("the broker does not have enough memory {purpose}"));
+    ResponsePartitionResponse { error_message, ..refused(ErrorCode::KafkaStorageError) }.into()
 }
 
 fn not_written(error: &WriteError) -> ResponsePartitionResponse {
@@ -450,6 +464,9 @@ fn says_transactional(records: &[u8]) -> bool {
 
 /// The answer to an unsound batch: it names the records that are to blame, where single ones are (KIP-467).
 fn invalid(error: &InvalidBatch, partition: &Partition) -> NotWritten {
+    if error.is_out_of_memory() {
+        return out_of_memory("to decompress or convert this batch");
+    }
     let indexes: &[i32] = match error {
         InvalidBatch::NullKeys { indexes } | InvalidBatch::Timestamps { indexes } => indexes,
         _ => &[],

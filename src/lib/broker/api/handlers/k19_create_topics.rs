@@ -7,6 +7,7 @@ use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
 use crate::config::{Scope, Settings, keys};
 use crate::controller::{Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, Sending};
+use crate::types::TopicId;
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic};
 use crate::wire::error::ErrorCode;
 
@@ -69,9 +70,7 @@ fn new_topic(topic: RequestTopic, sending: Option<Sending>) -> NewTopic {
 
 fn answer(cx: &Context, image: &ClusterImage, name: String, created: &Created) -> ResponseTopic {
     if !cx.has_right(AclOperation::DescribeConfigs, On::Topic(&name)) {
-        let code = ErrorCode::TopicAuthorizationFailed;
-        let (topic_config_error_code, topic_id) = (code.code(), created.id);
-        return ResponseTopic { name, topic_id, topic_config_error_code, configs: Some(Vec::new()), ..ResponseTopic::default() };
+        return without_configs(name, created.id);
     }
     ResponseTopic {
         name,
@@ -81,6 +80,12 @@ fn answer(cx: &Context, image: &ClusterImage, name: String, created: &Created) -
         configs: Some(configs(cx, image, &created.settings)),
         ..ResponseTopic::default()
     }
+}
+
+/// The result for a client that created a topic but may not describe its configs.
+pub fn without_configs(name: String, topic_id: TopicId) -> ResponseTopic {
+    let topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+    ResponseTopic { name, topic_id, topic_config_error_code, configs: Some(Vec::new()), ..ResponseTopic::default() }
 }
 
 fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<ResponseConfig> {

@@ -60,6 +60,8 @@ mod acls;
 mod configs;
 mod groups;
 
+pub use configs::config_resource;
+
 use std::collections::BTreeSet;
 
 use crate::access::AclOperation;

@@ -26,7 +26,7 @@ use crate::broker::storage::partitions::Partitions;
 use crate::types::{Clock as _, SystemClock, Tick, limits};
 
 pub use coordinator::{Coordinator, State};
-pub use own_log::{NotStored, OwnLog, Stored, batch_of, each_record};
+pub use own_log::{NotStored, OwnLog, Stored, batch_of};
 
 /// So long after a log could not be read it is tried again, in milliseconds.
 const LOAD_AGAIN_MS: u64 = 3_000;

@@ -13,7 +13,8 @@ use crate::controller::ClusterImage;
 use crate::log::{ReadError, ValidBatch};
 use crate::replica::{Acks, Outcome, Refusal};
 use crate::types::{Clock as _, LeaderEpoch, Offset, SystemClock, WallMs, limits};
-use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, BatchView, ProducerStamp, split_batches};
+use crate::wire::codec::DecodeError;
+use crate::wire::records::{Attributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, ProducerStamp, RecordError, split_batches};
 
 use super::CoordinatorRuntime;
 
@@ -111,9 +112,48 @@ impl OwnLog {
         true
     }
 
-    /// Shows every batch to `visit`, oldest first, until that says that it makes no sense. `None` if the log cannot be read to its end; where
-    /// it is damaged, the operator is told. Blocks.
-    pub fn replay(&self, runtime: &CoordinatorRuntime, mut visit: impl FnMut(&BatchView<'_>) -> Option<()>) -> Option<()> {
+    /// Passes the batch header, key and value of each record to `apply`, which returns `Ok(None)` for an unknown record type. Blocks.
+    ///
+    /// Undecodable records are skipped and logged. A newer version of a known record fails the load instead: it holds valid state, which
+    /// this node would overwrite. Returns `None` if the load fails.
+    pub fn replay(
+        &self,
+        runtime: &CoordinatorRuntime,
+        mut apply: impl FnMut(&BatchHeader, &Bytes, Option<&Bytes>) -> Result<Option<()>, DecodeError>,
+    ) -> Option<()> {
+        let (notices, tp) = (runtime.partitions.notices(), self.partition.tp());
+        let (mut count, mut first_skipped) = (0, None);
+        self.replay_batches(runtime, |batch| {
+            let unpacked = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
+            for record in unpacked.records() {
+                let record = record?;
+                let (at, key) = (unpacked.offset_of(&record), Bytes::copy_from_slice(record.key.unwrap_or_default()));
+                let why = match apply(batch.header(), &key, record.value.map(Bytes::copy_from_slice).as_ref()) {
+                    Ok(Some(())) => continue,
+                    Ok(None) => "unknown record type or invalid field".to_owned(),
+                    Err(DecodeError::UnsupportedVersion { version, .. }) if version > 0 => {
+                        notices.log_once(&Notice::NewerRecord { tp: tp.clone(), at, version });
+                        return Ok(None);
+                    }
+                    Err(error) => error.to_string(),
+                };
+                count += 1;
+                first_skipped.get_or_insert((at, why));
+            }
+            Ok(Some(()))
+        })?;
+        if let Some((at, why)) = first_skipped {
+            notices.log_once(&Notice::SkippedRecords { tp: tp.clone(), count, at, why });
+        }
+        Some(())
+    }
+
+    /// Visits the batches in order, until `visit` fails or returns `None`. Logs any corruption.
+    fn replay_batches(
+        &self,
+        runtime: &CoordinatorRuntime,
+        mut visit: impl FnMut(&BatchView<'_>) -> Result<Option<()>, RecordError>,
+    ) -> Option<()> {
         let tell = |why: String| {
             runtime
                 .partitions
@@ -140,7 +180,7 @@ impl OwnLog {
             for batch in split_batches(&bytes) {
                 let batch = batch.and_then(|batch| batch.check_crc().map(|()| batch));
                 let batch = batch.map_err(|error| tell(format!("the batch at offset {at} is corrupt: {error}"))).ok()?;
-                visit(&batch)?;
+                visit(&batch).map_err(|error| tell(format!("cannot read the batch at offset {at}: {error}"))).ok()??;
                 at = at.max(Offset::new(batch.header().last_offset())?.next());
             }
         }
@@ -183,18 +223,6 @@ impl OwnLog {
         }
         self.is_lasting()
     }
-}
-
-/// Shows every record of a batch to `visit`: key and value.
-pub fn each_record(batch: &BatchView<'_>, mut visit: impl FnMut(&Bytes, Option<&Bytes>)) -> Option<()> {
-    let unpacked = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).ok()?;
-    for record in unpacked.records() {
-        let record = record.ok()?;
-        if let Some(key) = record.key {
-            visit(&Bytes::copy_from_slice(key), record.value.map(Bytes::copy_from_slice).as_ref());
-        }
-    }
-    Some(())
 }
 
 /// Records as one batch, of a producer's transaction if one is given. `None` if they are more than a batch may hold.

@@ -2,36 +2,31 @@
 
 use std::sync::Arc;
 
-use crate::broker::drivers::coordinators::{OwnLog, each_record};
+use bytes::Bytes;
+
+use crate::broker::drivers::coordinators::OwnLog;
 use crate::group::{EndTransaction, GroupRules, Groups, Record};
 use crate::types::WallMs;
-use crate::wire::records::{BatchView, ControlType};
+use crate::wire::codec::DecodeError;
+use crate::wire::records::{BatchHeader, ControlType};
 
 use super::GroupService;
 
 /// The groups that the log's records tell of, with the offsets of transactions that are open still; none if it cannot be read to its end. Blocks.
 pub(super) fn groups_in(log: &OwnLog, service: &GroupService, rules: Arc<GroupRules>) -> Option<Groups> {
     let mut groups = Groups::new(rules);
-    log.replay(&service.runtime, |batch| replay(&mut groups, batch))?;
+    log.replay(&service.runtime, |batch, key, value| replay(&mut groups, batch, key, value))?;
     Some(groups)
 }
 
-fn replay(groups: &mut Groups, batch: &BatchView<'_>) -> Option<()> {
-    let (attributes, producer_id) = (batch.header().attributes, batch.header().producer_id);
-    each_record(batch, |key, value| {
-        if attributes.is_control() {
-            match ControlType::from_key(key) {
-                Some(ControlType::Commit) => groups.replay_end(EndTransaction { producer_id, commits: true }),
-                Some(ControlType::Abort) => groups.replay_end(EndTransaction { producer_id, commits: false }),
-                Some(ControlType::Other(_)) | None => (),
-            }
-            return;
-        }
-        // One record that makes no sense must not take all groups with it.
-        let Ok(Some(record)) = Record::decode(key, value) else { return };
-        match attributes.is_transactional() {
-            true => groups.replay_in_transaction(producer_id, record),
-            false => groups.replay(record, WallMs(batch.header().max_timestamp)),
-        }
-    })
+fn replay(groups: &mut Groups, batch: &BatchHeader, key: &Bytes, value: Option<&Bytes>) -> Result<Option<()>, DecodeError> {
+    let producer_id = batch.producer_id;
+    if batch.attributes.is_control() {
+        let marker = ControlType::from_key(key).filter(|control| !matches!(control, ControlType::Other(_)));
+        return Ok(marker.map(|marker| groups.replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit })));
+    }
+    Ok(Record::decode(key, value)?.map(|record| match batch.attributes.is_transactional() {
+        true => groups.replay_in_transaction(producer_id, record),
+        false => groups.replay(record, WallMs(batch.max_timestamp)),
+    }))
 }

@@ -29,7 +29,7 @@ pub fn decode(mut entry: Bytes) -> Result<Vec<Record>, RecordError> {
         return Ok(Vec::new());
     }
     if entry.get_u8() != VERSION {
-        return Err(out_of_range("entry version"));
+        return Err(out_of_range("entry version (written by a newer version of klog)"));
     }
     let mut records = Vec::new();
     while entry.has_remaining() {

@@ -10,7 +10,7 @@ use std::task::{Context, Waker};
 use tokio::sync::oneshot;
 
 use crate::broker::drivers::coordinators::{
-    Coordinator, CoordinatorRuntime, CoordinatorService, Coordinators, NotStored, OwnLog, State, Stored, batch_of, each_record,
+    Coordinator, CoordinatorRuntime, CoordinatorService, Coordinators, NotStored, OwnLog, State, Stored, batch_of,
 };
 use crate::broker::error::Unavailable;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
@@ -58,14 +58,7 @@ impl CoordinatorService for TxnService {
 
     fn load(&self, log: &OwnLog) -> Option<(Transactions, Vec<Marking>)> {
         let mut transactions = Transactions::new(Arc::new(rules(&self.runtime.metadata.config())));
-        log.replay(&self.runtime, |batch| {
-            each_record(batch, |key, value| {
-                // One record that makes no sense must not take all transactions with it.
-                if let Ok(Some(record)) = decode(key, value) {
-                    transactions.replay(record);
-                }
-            })
-        })?;
+        log.replay(&self.runtime, |_, key, value| Ok(decode(key, value)?.map(|record| transactions.replay(record))))?;
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
         let marking = effects.into_iter().map(|effect| match effect {

@@ -9,18 +9,17 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
+use crate::broker::state::tls::HANDSHAKE_RECORD;
 use crate::broker::telemetry::notices::{CloseReason, Notices};
 
 use super::outbox::{Outbox, Sent, Taken};
 
 /// So much is encrypted at a time.
 const SEALED_BYTES: usize = 64 << 10;
-/// How whatever a client says first begins under TLS.
-const HANDSHAKE: u8 = 22;
 
 /// What it means that a frame's length is beyond all limits. TLS begins with its kind of record and its major version.
 pub fn overlong(prefix: [u8; 4]) -> CloseReason {
-    if prefix.starts_with(&[HANDSHAKE, 3]) { CloseReason::Tls } else { CloseReason::TooLong }
+    if prefix.starts_with(&[HANDSHAKE_RECORD, 3]) { CloseReason::Tls } else { CloseReason::TooLong }
 }
 
 /// A client's socket.
@@ -55,9 +54,11 @@ fn is_full(error: &io::Error) -> bool {
 }
 
 impl Line {
-    /// One that nobody protects.
-    pub fn plain(socket: Arc<TcpStream>) -> Line {
-        Line { socket, tls: None, has_more: false }
+    /// Wraps a socket and its established TLS session, if any.
+    pub fn new(socket: Arc<TcpStream>, mut tls: Option<Box<ServerConnection>>) -> Line {
+        // `send` bounds the buffer itself.
+        tls.iter_mut().for_each(|tls| tls.set_buffer_limit(None));
+        Line { socket, has_more: tls.is_some(), tls }
     }
 
     /// One under TLS, once both sides have agreed on it. Who does not speak TLS is told nothing: it would take what TLS has to say for the
@@ -67,15 +68,13 @@ impl Line {
         if socket.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if first != [HANDSHAKE] {
+        if first != [HANDSHAKE_RECORD] {
             notices.log_closed(CloseReason::NoTls);
             // What nobody has read would make the end look like a failure of the network.
             let _ = socket.try_read(&mut [0; 4096]);
             return Err(io::ErrorKind::InvalidData.into());
         }
         let mut tls = Box::new(ServerConnection::new(config).map_err(io::Error::other)?);
-        // What is encrypted is sent before there is more of it.
-        tls.set_buffer_limit(None);
         while tls.is_handshaking() || tls.wants_write() {
             if tls.wants_write() {
                 match tls.write_tls(&mut Raw(&socket)) {
@@ -98,7 +97,7 @@ impl Line {
                 }
             }
         }
-        Ok(Line { socket, tls: Some(tls), has_more: true })
+        Ok(Line::new(socket, Some(tls)))
     }
 
     /// The socket, for whoever waits for it.

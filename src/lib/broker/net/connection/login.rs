@@ -15,6 +15,7 @@ use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::dispatch;
 use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
+use crate::broker::state::request_memory::UNCOUNTED_BYTES;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::types::limits;
@@ -25,6 +26,7 @@ use crate::wire::codec::{Reader, Wire};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::RequestHeader;
 
+use super::inbox::receive_reserved;
 use super::line::{Line, overlong};
 use super::outbox::{Outbox, Sent};
 use super::presence::Presence;
@@ -240,6 +242,11 @@ impl Visitor<'_> {
     }
 
     async fn read(&mut self, bytes_len: usize) -> io::Result<Bytes> {
+        if bytes_len > UNCOUNTED_BYTES.max(self.inbox.len()) {
+            let reservation = self.cx.node.request_memory.reserve(bytes_len).await;
+            receive_reserved(&self.cx.node, self.line, self.inbox, reservation).await?;
+            return Ok(std::mem::take(self.inbox).freeze());
+        }
         while self.inbox.len() < bytes_len {
             let missing = bytes_len - self.inbox.len();
             self.inbox.reserve(missing);

@@ -6,8 +6,10 @@
 //! that is gone never give it: the system still accepts for the first, and nothing at all comes from the others.
 
 mod faults;
+mod security;
 
 pub use faults::Faults;
+pub use security::PeerSecurity;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -18,7 +20,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::spawn_isolated;
-use crate::client::peer::{Door, Gate, Lane, PeerConnection, PeerError, Refused, Secret, dial};
+use crate::client::peer::{Door, Gate, Lane, PeerConnection, PeerError, Refused, Secret, connect_to};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -70,6 +72,7 @@ pub struct Peers {
     links: Mutex<BTreeMap<(BrokerId, Lane), Arc<Link>>>,
     reach: watch::Sender<Reach>,
     faults: Faults,
+    pub(crate) security: PeerSecurity,
 }
 
 /// A node that there is.
@@ -112,6 +115,7 @@ impl Peers {
             links: Mutex::default(),
             reach: watch::channel(Reach::default()).0,
             faults: Faults::default(),
+            security: PeerSecurity::default(),
         }
     }
 
@@ -257,29 +261,40 @@ impl Peers {
         // While the kept connection is up nobody needs a name server, which may be slow or gone.
         let is_kept = self.reach.borrow().connected.contains(&to);
         let met_at = self.known().get(&to).and_then(|known| known.met_at).filter(|_| is_kept);
-        let address = met_at.map(|at| at.to_string()).or_else(|| self.called_at(to)).ok_or(PeerError::NoAddress(to))?;
+        let address = self.called_at(to).ok_or(PeerError::NoAddress(to))?;
         // Who is reached at all must be reached on every lane, however far away it is.
-        let connection = Arc::new(self.dial(&address, to, lane, if is_kept { WATCH_DIAL_MAX } else { DIAL_MAX }).await?);
+        let connection = Arc::new(self.dial(&address, met_at, to, lane, if is_kept { WATCH_DIAL_MAX } else { DIAL_MAX }).await?);
         *open = Some(connection.clone());
         Ok(connection)
     }
 
-    async fn dial(&self, address: &str, to: BrokerId, lane: Lane, within: Duration) -> Result<PeerConnection, PeerError> {
+    /// Connects to `resolved` if it is given. A certificate is always checked against `address`.
+    async fn dial(
+        &self,
+        address: &str,
+        resolved: Option<SocketAddr>,
+        to: BrokerId,
+        lane: Lane,
+        within: Duration,
+    ) -> Result<PeerConnection, PeerError> {
         let door = self.door().ok_or(PeerError::NoAddress(to))?;
         let mut gate = self.faults.gate(to);
         let dialing = async {
             gate.pass().await;
-            dial(address, to, lane, &door).await
+            let stream = connect_to(&resolved.map_or_else(|| address.to_owned(), |at| at.to_string())).await?;
+            let (met_at, destination) = (stream.peer_addr().ok(), security::Destination { id: to, address, lane, gate });
+            // Boxed because TLS state is large, and would be part of the future of every request.
+            Box::pin(self.security.initiate(stream, destination, &door)).await.map(|(connection, met)| (connection, met, met_at))
         };
-        let met = tokio::time::timeout(within, dialing).await.map_err(|_| PeerError::TimedOut)??;
+        let (connection, met, met_at) = tokio::time::timeout(within, dialing).await.map_err(|_| PeerError::TimedOut)??;
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = met.incarnation;
             if lane == Lane::Raft {
-                known.met_at = met.stream.peer_addr().ok();
+                known.met_at = met_at;
             }
         }
         self.set_reach(|reach| met.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true));
-        Ok(PeerConnection::over(met.stream, to, self.faults.gate(to)))
+        Ok(connection)
     }
 
     /// Whether a node's process may live: it answers, or it neither does so soon nor ends the connection. A process that is about to die takes
@@ -318,7 +333,7 @@ impl Peers {
         let Ok((_, called)) = self.address(to) else { return };
         // One that was forgotten and is known anew has another watch.
         while let Some((address, _)) = self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called)) {
-            let mut dialed = self.dial(&address, to, Lane::Raft, WATCH_DIAL_MAX).await;
+            let mut dialed = self.dial(&address, None, to, Lane::Raft, WATCH_DIAL_MAX).await;
             if dialed.is_err()
                 && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
             {
@@ -362,7 +377,7 @@ impl Peers {
     /// without its vote.
     async fn dial_caller(&self, to: BrokerId, not_at: &str) -> Option<(String, PeerConnection)> {
         let caller = self.callers.borrow().iter().rfind(|caller| caller.id == to && caller.address != not_at).cloned()?;
-        let connection = self.dial(&caller.address, to, Lane::Raft, WATCH_DIAL_MAX).await.ok()?;
+        let connection = self.dial(&caller.address, None, to, Lane::Raft, WATCH_DIAL_MAX).await.ok()?;
         Some((caller.address, connection))
     }
 
@@ -378,7 +393,7 @@ impl Peers {
     async fn dial_until_there(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
         loop {
             tokio::time::sleep(RETRY_LAST).await;
-            if let Ok(connection) = self.dial(&self.address(to)?.0, to, Lane::Raft, WATCH_DIAL_MAX).await {
+            if let Ok(connection) = self.dial(&self.address(to)?.0, None, to, Lane::Raft, WATCH_DIAL_MAX).await {
                 return Ok(connection);
             }
         }

@@ -1,0 +1,114 @@
+//! Authorizes a request on the node that received it, before it is forwarded. The controller may have no authorizer, or a laxer one.
+//!
+//! The denied part of a request goes to the local handler, which checks it again, logs the denial and builds the usual error.
+
+use bytes::Bytes;
+
+use crate::access::AclOperation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs};
+use crate::broker::api::authorization::On;
+use crate::broker::api::buffer::ResponseBuffer;
+use crate::broker::api::context::Context;
+use crate::broker::api::handlers::{config_resource, k19_create_topics};
+use crate::broker::api::reply::{Close, Responder};
+use crate::wire::api::k19_create_topics::CreateTopicsRequest;
+use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
+use crate::wire::api::k33_alter_configs::AlterConfigsRequest;
+use crate::wire::api::k37_create_partitions::CreatePartitionsRequest;
+use crate::wire::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
+use crate::wire::api::{ApiKey, Request};
+use crate::wire::codec::Reader;
+use crate::wire::header::{RequestHeader, decode_response, encode_request};
+
+/// A request as up to two request frames.
+pub struct Screened {
+    /// `None` if everything is denied.
+    pub allowed: Option<Bytes>,
+    pub denied: Option<Bytes>,
+}
+
+/// Splits a request by what this node's authorizer allows.
+pub fn screen(cx: &Context, responder: Responder, frame: &Bytes) -> Result<Screened, Close> {
+    let all = |is_allowed: bool| Ok(Screened { allowed: is_allowed.then(|| frame.clone()), denied: (!is_allowed).then(|| frame.clone()) });
+    let on_cluster = |operation| cx.has_right(operation, On::Cluster);
+    let may_configure = |kind, name: &str| cx.has_right(AlterConfigs, config_resource(kind, name));
+    let may_delete = |name: &str| cx.has_right(Delete, On::Topic(name));
+    let may_delete_named = |name: &String| may_delete(name) && cx.has_right(Describe, On::Topic(name));
+    let may_delete_topic = |topic: &RequestTopic| match &topic.name {
+        Some(name) => may_delete_named(name),
+        None => cx.node.image().topic_by_id(topic.topic_id).is_some_and(|topic| may_delete(topic.name.as_str())),
+    };
+    match responder.api {
+        _ if cx.inside || cx.node.authorizer.is_none() => all(true),
+        ApiKey::CreateTopics if on_cluster(Create) => all(true),
+        ApiKey::CreateTopics => {
+            split(frame, |r: &mut CreateTopicsRequest| &mut r.topics, |topic| cx.has_right(Create, On::Topic(&topic.name)))
+        }
+        ApiKey::DeleteTopics if on_cluster(Delete) => all(true),
+        ApiKey::DeleteTopics if responder.version < 6 => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named),
+        ApiKey::DeleteTopics => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic),
+        ApiKey::CreatePartitions => {
+            split(frame, |r: &mut CreatePartitionsRequest| &mut r.topics, |topic| cx.has_right(Alter, On::Topic(&topic.name)))
+        }
+        ApiKey::AlterConfigs => {
+            split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
+        }
+        ApiKey::IncrementalAlterConfigs => {
+            split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
+        }
+        ApiKey::AlterClientQuotas => all(on_cluster(AlterConfigs)),
+        ApiKey::ListPartitionReassignments | ApiKey::DescribeQuorum => all(on_cluster(Describe)),
+        _ => all(on_cluster(Alter)),
+    }
+}
+
+fn split<R: Request, T>(frame: &Bytes, items: fn(&mut R) -> &mut Vec<T>, is_allowed: impl Fn(&T) -> bool) -> Result<Screened, Close> {
+    let mut body = Reader::of_client(frame.clone());
+    let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
+    let mut request = R::get(R::KEY.version(header.version), &mut body).map_err(|_| Close)?;
+    let (allowed, denied): (Vec<T>, Vec<T>) = items(&mut request).drain(..).partition(is_allowed);
+    if denied.is_empty() {
+        return Ok(Screened { allowed: Some(frame.clone()), denied: None });
+    }
+    let mut encode = |part: Vec<T>| {
+        *items(&mut request) = part;
+        Bytes::from(encode_request(&header, &request).bytes)
+    };
+    Ok(Screened { allowed: (!allowed.is_empty()).then(|| encode(allowed)), denied: Some(encode(denied)) })
+}
+
+/// Adds the response for the denied part to the controller's, and removes what the client may not see.
+pub fn merge(cx: &Context, responder: Responder, allowed: ResponseBuffer, denied: Option<ResponseBuffer>) -> Result<ResponseBuffer, Close> {
+    let version = responder.version;
+    match responder.api {
+        ApiKey::CreateTopics if cx.node.authorizer.is_some() => combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
+            let hidden =
+                all.topics.iter_mut().filter(|topic| topic.error_code == 0 && !cx.has_right(DescribeConfigs, On::Topic(&topic.name)));
+            hidden.for_each(|topic| *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id));
+            all.topics.extend(denied.topics);
+        }),
+        _ if denied.is_none() => Ok(allowed),
+        ApiKey::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
+        ApiKey::CreatePartitions => combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| all.results.extend(r.results)),
+        ApiKey::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
+        ApiKey::IncrementalAlterConfigs => {
+            combine::<IncrementalAlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses))
+        }
+        // No other request is split.
+        _ => Err(Close),
+    }
+}
+
+fn combine<R: Request>(
+    version: i16,
+    allowed: ResponseBuffer,
+    denied: Option<ResponseBuffer>,
+    extend: impl FnOnce(&mut R::Response, R::Response),
+) -> Result<ResponseBuffer, Close> {
+    let mut out = ResponseBuffer::default();
+    out.throttle(allowed.throttle_ms());
+    let decode = |encoded: ResponseBuffer| decode_response::<R>(version, encoded.into_frame()).map_err(|_| Close);
+    let (correlation_id, mut response) = decode(allowed)?;
+    extend(&mut response, denied.map(decode).transpose()?.unwrap_or_default().1);
+    out.put(R::KEY, version, correlation_id, &response, &[]);
+    Ok(out)
+}

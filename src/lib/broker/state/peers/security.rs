@@ -1,0 +1,110 @@
+//! Secures connections between nodes: TLS, the handshake, and warnings about mismatched security configs.
+
+use std::io;
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConnection;
+
+use crate::access::Authorizer;
+use crate::broker::config::ServerConfig;
+use crate::broker::config::inter_broker::TlsMode;
+use crate::broker::config::listeners::inter_broker_settings;
+use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
+use crate::broker::telemetry::notices::{Notice, Notices};
+use crate::client::peer::{self, AcceptOptions, Admitted, Door, Gate, Lane, PeerConnection, PeerError, PeerInfo};
+use crate::client::security::secure;
+use crate::types::BrokerId;
+
+/// The security configuration of a node's inter-broker connections.
+#[derive(Default)]
+pub struct PeerSecurity {
+    mode: TlsMode,
+    tls: Option<Tls>,
+    authorizer: String,
+    notices: Arc<Notices>,
+}
+
+/// The other end of an outgoing connection.
+pub struct Destination<'a> {
+    pub id: BrokerId,
+    /// The configured `host:port`, which the certificate must match.
+    pub address: &'a str,
+    pub lane: Lane,
+    pub gate: Gate,
+}
+
+impl PeerSecurity {
+    /// Loads the key store and trust store, if TLS is enabled. Blocks.
+    pub fn load(config: &ServerConfig, authorizer: Option<&Authorizer>, notices: Arc<Notices>) -> io::Result<PeerSecurity> {
+        let mode = if config.cluster.is_some() { TlsMode::of(&config.settings) } else { TlsMode::Disabled };
+        let tls = (mode != TlsMode::Disabled).then(|| Tls::read(inter_broker_settings(&config.settings))).transpose()?;
+        tls.iter().try_for_each(|tls| tls.client_config().check_files())?;
+        if let Some(key) = config.key_requesting_inter_broker_tls().filter(|_| config.cluster.is_some() && mode != TlsMode::Require) {
+            notices.log_once(&Notice::PeerTlsOptional { key });
+        }
+        Ok(PeerSecurity { mode, tls, authorizer: describe(authorizer), notices })
+    }
+
+    /// Authenticates an outgoing connection. It never falls back from TLS to plaintext.
+    pub async fn initiate(&self, mut stream: TcpStream, to: Destination<'_>, door: &Door) -> Result<(PeerConnection, PeerInfo), PeerError> {
+        let Destination { id, address, lane, gate } = to;
+        let tls = self.tls.as_ref().filter(|_| self.mode >= TlsMode::Connect);
+        let handshake = async {
+            let Some(tls) = tls else {
+                let info = peer::initiate(&mut stream, id, lane, door).await?;
+                return Ok((PeerConnection::over(stream, id, gate), info));
+            };
+            let mut stream = secure(stream, address, &tls.client_config()).await?;
+            let info = peer::initiate(&mut stream, id, lane, door).await?;
+            Ok((PeerConnection::over_tls(stream, id, gate), info))
+        };
+        let connected = handshake.await;
+        match &connected {
+            Ok((_, info)) if lane == Lane::Raft => {
+                let (peer, protocol_version, tls) = (id.get(), info.version, tls.is_some());
+                tracing::info!(target: "klog::broker", node = door.me.map(BrokerId::get), peer, protocol_version, tls, "connected to node");
+                if let Some(theirs) = info.authorizer.clone().filter(|theirs| *theirs != self.authorizer) {
+                    self.notices.log_once(&Notice::AuthorizerMismatch { id, ours: self.authorizer.clone(), theirs });
+                }
+            }
+            Err(PeerError::Io(error)) if tls.is_some() || error.kind() == io::ErrorKind::PermissionDenied => {
+                // The message for an expired certificate contains the current time.
+                let key = format!("peer TLS {id} {}", error.to_string().replace(|c: char| c.is_ascii_digit(), ""));
+                self.notices.log_once_per(key, &Notice::PeerTls { id, address: address.to_owned(), why: error.to_string() });
+            }
+            Ok(_) | Err(_) => (),
+        }
+        connected
+    }
+
+    /// Authenticates an incoming connection. Returns its TLS session too, if it has one.
+    pub async fn accept(
+        &self,
+        stream: &mut TcpStream,
+        me: BrokerId,
+        door: &Door,
+    ) -> Result<(Admitted, Option<ServerConnection>), PeerError> {
+        let mut options = AcceptOptions { authorizer: &self.authorizer, ..AcceptOptions::default() };
+        // A plaintext handshake starts with a zero byte, the top of its length.
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        if let Some(tls) = self.tls.as_ref().filter(|_| first == [HANDSHAKE_RECORD]) {
+            let mut stream = TlsAcceptor::from(tls.config(&self.notices)).accept(stream).await?;
+            let admitted = peer::accept(&mut stream, me, door, options).await?;
+            return Ok((admitted, Some(stream.into_inner().1)));
+        }
+        options.nodes_need_tls = self.mode == TlsMode::Require;
+        // The launcher of local clusters has the secret but no certificates, and its traffic stays on this machine.
+        options.operators_need_tls = options.nodes_need_tls && !stream.peer_addr()?.ip().to_canonical().is_loopback();
+        Ok((peer::accept(stream, me, door, options).await?, None))
+    }
+}
+
+/// Nodes compare this text, so it is part of the protocol. The super users are hashed to bound its length.
+fn describe(authorizer: Option<&Authorizer>) -> String {
+    let Some(Authorizer { super_users, open }) = authorizer else { return "none".to_owned() };
+    let checksum = crc_fast::crc32_iscsi(Vec::from_iter(super_users.iter().cloned()).join(";").as_bytes());
+    format!("allow.everyone.if.no.acl.found={open}, super.users checksum {checksum:08x}")
+}
