@@ -160,6 +160,11 @@ impl<'de> Visitor<'de> for NodesVisitor {
         fits.map(numbered).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Unsigned(count), &self))
     }
 
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        let count = text.parse().map_err(|_| E::invalid_type(serde::de::Unexpected::Str(text), &self))?;
+        self.visit_u64(count)
+    }
+
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         let mut nodes: Vec<DescribedNode> = Vec::new();
         while let Some(node) = list.next_element::<DescribedNode>()? {

@@ -3,7 +3,13 @@
 
 use std::fmt;
 
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+
+use super::{Kind, Scope};
+
+/// Comma-separated settings that the config tables do not declare as lists.
+const OTHER_LISTS: [&str; 5] =
+    ["listeners", "advertised.listeners", "listener.security.protocol.map", "controller.quorum.voters", "voters"];
 
 /// Why a text is refused that looks like a fraction or a huge number: of a password `2024.10` the reader would give `2024.1`.
 const NEEDS_QUOTES: &str = "YAML would parse this string as a number and alter it; put it in quotes";
@@ -66,6 +72,19 @@ impl<'de, T, F: FnOnce(&str) -> Result<T, String>> Visitor<'de> for Scalar<'_, F
         Err(E::custom(format!("{} has no value", self.name)))
     }
 
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<T, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element::<String>()? {
+            items.push(item);
+        }
+        // Any other value in brackets, such as a password, would silently lose them.
+        let key = super::start_key(self.name).or_else(|| super::key(Scope::Topic, self.name));
+        if !key.is_some_and(|key| matches!(key.kind, Kind::List)) && !OTHER_LISTS.contains(&self.name) {
+            return Err(A::Error::custom(format!("{} takes one value, not a list", self.name)));
+        }
+        self.visit_str(&items.join(","))
+    }
+
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<T, A::Error> {
         // Read to its end, so that the error is about the setting and not about YAML.
         while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
@@ -77,6 +96,15 @@ impl<'de, T, F: FnOnce(&str) -> Result<T, String>> Visitor<'de> for Scalar<'_, F
 /// for `sasl.password: …` is one text, or one key.
 pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     let mut told = error.to_string();
+    // serde's derived messages name Rust types.
+    for (phrase, plain) in [
+        ("expected struct ", "expected a mapping"),
+        ("data did not match any variant of untagged enum ", "expected a string or a list of strings"),
+    ] {
+        if let Some((before, after)) = told.split_once(phrase) {
+            told = format!("{before}{plain}{}", after.trim_start_matches(char::is_alphanumeric));
+        }
+    }
     if let Some(((before, _), (_, expected))) = told.split_once("invalid type: string \"").zip(told.rsplit_once("\", expected ")) {
         told = format!("{before}found a string, expected {expected}");
     }
@@ -88,6 +116,11 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     let key_end = key_ends(&told).into_iter().find(|end| is_value(&told[*end..]) || is_quoted(&told[*end..]));
     if let Some(end) = key_end {
         told = format!("{}…: write a colon and a space between key and value", &told[..end]);
+    }
+    match error.location().and_then(|at| file.lines().nth(at.line().saturating_sub(1))) {
+        Some(line) if line.trim_start_matches(' ').starts_with('\t') => told += " (indent with spaces, not tabs)",
+        Some(line) if line.contains('\u{a0}') => told += " (the line contains a no-break space)",
+        _ => {}
     }
     match error.location() {
         // The very first character is a place that is not told by itself.

@@ -15,7 +15,7 @@ use crate::exit::Failure;
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
 pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
     let reading = || format!("cannot read {}", path.display());
-    if path.extension().is_some_and(|extension| extension == "properties") {
+    if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("properties")) {
         // A file that was written for Kafka has several lines that are not for klog.
         let mut refused = Vec::new();
         let mut entries = properties::read(path).with_context(reading)?;
