@@ -10,6 +10,8 @@ pub const VERB: Verb = Verb {
            Record rates count appended records. Byte rates measure how fast the leader replicas grow on disk, and are unknown while \
            records are being deleted. Lag is measured to the last stable offset. (+N?) counts the records in partitions for which a \
            group has no committed offset.\n\n\
+           Press t or g to focus the topics or groups, and scroll with Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. \
+           / filters by name, and ? lists all keys.\n\n\
            Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a digit, then press:\n\
            k  to kill it\n\
            p  to pause it\n\

@@ -5,6 +5,7 @@ mod keys;
 mod look;
 mod picture;
 mod screen;
+mod view;
 
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
@@ -141,6 +142,9 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
             () = stop.wait() => return Ok(()),
             event = events.recv() => {
                 let Some(event) = event else { return Ok(()) };
+                if hand.view.handle(&event, hand.acts) {
+                    continue;
+                }
                 let node = hand.chosen.and_then(|at| picture.nodes.get(at)).map(|node| node.id);
                 match keys::meaning(&event) {
                     Some(Act::Leave) => return Ok(()),

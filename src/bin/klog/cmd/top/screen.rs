@@ -14,6 +14,7 @@ use ratatui::widgets::{Paragraph, Row, Table};
 use ratatui::{DefaultTerminal, Frame};
 
 use super::picture::{GROUP_HEADERS, NODE_HEADERS, Picture, TOPIC_HEADERS};
+use super::view::{Focus, HELP, Scroll, View};
 
 /// The cells between two columns.
 const SPACING: u16 = 2;
@@ -32,6 +33,7 @@ pub struct Hand {
     pub acts: bool,
     /// What was done last.
     pub message: String,
+    pub view: View,
 }
 
 impl Screen {
@@ -60,6 +62,12 @@ impl Drop for Screen {
 }
 
 fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
+    let view = &hand.view;
+    if view.shows_help {
+        return frame.render_widget(Paragraph::new(HELP), frame.area());
+    }
+    let header_style = |table| if view.focus == table { Modifier::BOLD } else { Modifier::DIM };
+    let is_shown = |(cells, _): &(Vec<String>, Style)| cells.first().is_some_and(|name| view.shows(name));
     let rows = |count: usize| Constraint::Length(u16::try_from(count).unwrap_or(u16::MAX).saturating_add(2));
     let groups = if picture.groups.is_empty() { Constraint::Length(0) } else { Constraint::Fill(1) };
     let parts =
@@ -72,23 +80,31 @@ fn draw(frame: &mut Frame<'_>, picture: &Picture, hand: &Hand) {
         let style = if chosen { bad(node.well).add_modifier(Modifier::REVERSED) } else { bad(node.well) };
         (node.cells(), style)
     });
-    table(frame, nodes, NODE_HEADERS, each.collect());
+    table(frame, nodes, NODE_HEADERS, Modifier::DIM, each.collect(), &Scroll::default());
     let each = picture.topics.iter().map(|topic| (topic.cells(), bad(topic.in_sync.0 == topic.in_sync.1)));
-    table(frame, topics, TOPIC_HEADERS, each.collect());
+    table(frame, topics, TOPIC_HEADERS, header_style(Focus::Topics), each.filter(is_shown).collect(), &view.topics);
     let late = |lag: Option<i64>| if lag.is_some_and(|lag| 0 < lag) { Style::new().fg(Color::Yellow) } else { Style::new() };
     let each = picture.groups.iter().map(|group| (group.cells(), late(group.look.lag)));
-    table(frame, below, GROUP_HEADERS, each.collect());
+    table(frame, below, GROUP_HEADERS, header_style(Focus::Groups), each.filter(is_shown).collect(), &view.groups);
     let said: Vec<&str> =
         [&hand.message].into_iter().chain(&picture.problems).map(String::as_str).filter(|said| !said.is_empty()).collect();
     frame.render_widget(Paragraph::new(visible(&said.join("; "))), message);
-    let known = if hand.acts { "↑ ↓ node  k kill  p pause  r resume  i isolate  h heal  x stop  s start  q quit" } else { "q quit" };
+    let known = match visible(&view.filter) {
+        filter if view.is_editing_filter => format!("/{filter}_  Enter confirm  Esc clear"),
+        filter if !filter.is_empty() => format!("filter: {filter}  Esc clear  ? help  q quit"),
+        _ if hand.acts && view.focus == Focus::Nodes => {
+            "↑ ↓ node  k kill  s start  p pause  r resume  t topics  / filter  ? help  q quit".to_owned()
+        }
+        _ => "↑ ↓ scroll  t topics  g groups  / filter  ? help  q quit".to_owned(),
+    };
     frame.render_widget(Line::from(known).style(Modifier::DIM), keys);
 }
 
 /// Columns as wide as what is in them. Whatever does not fit is left out as a whole or marked: a part of a number is another number.
-fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], rows: Vec<(Vec<String>, Style)>) {
+fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], header_style: Modifier, rows: Vec<(Vec<String>, Style)>, scroll: &Scroll) {
     let (all_count, room) = (rows.len(), usize::from(area.height.saturating_sub(1)));
-    let fitting = rows.into_iter().take(if all_count <= room { room } else { room.saturating_sub(1) });
+    let window = scroll.window(all_count, if all_count <= room { room } else { room.saturating_sub(1) });
+    let fitting = rows.into_iter().take(window.end).skip(window.start);
     let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
     let more_count = all_count - rows.len();
     let widest = |(at, header): (usize, &&str)| {
@@ -96,12 +112,16 @@ fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], rows: Vec<(Vec<Str
     };
     let widths = fitted(&headers.iter().enumerate().map(widest).collect::<Vec<_>>(), usize::from(area.width));
     let row = |cells: Vec<String>| Row::new(cells.iter().zip(&widths).map(|(cell, width)| shortened(cell, *width)));
-    let header = row(headers.iter().map(|header| header.to_uppercase()).collect()).style(Modifier::DIM);
+    let header = row(headers.iter().map(|header| header.to_uppercase()).collect()).style(header_style);
     let rows = rows.into_iter().map(|(cells, style)| row(cells).style(style));
     let columns = widths.iter().map(|width| Constraint::Length(u16::try_from(*width).unwrap_or(u16::MAX)));
     frame.render_widget(Table::new(rows, columns).header(header).column_spacing(SPACING), area);
     if let Some(last) = area.rows().next_back().filter(|_| 0 < more_count && 0 < room) {
-        frame.render_widget(Line::from(format!("… and {more_count} more")).style(Modifier::DIM), last);
+        let text = match window.start {
+            0 => format!("… and {more_count} more"),
+            above => format!("… {above} above, {} below", more_count - above),
+        };
+        frame.render_widget(Line::from(text).style(Modifier::DIM), last);
     }
 }
 
