@@ -98,6 +98,7 @@ pub(super) struct Accumulator {
     spare: Mutex<Vec<Vec<u8>>>,
     /// See [`Setback`](super::Setback).
     pub(super) setback: Arc<super::Setback>,
+    pub(super) unacknowledged: super::unacknowledged::UnacknowledgedSends,
 }
 
 /// What one writer keeps from record to record.
@@ -220,6 +221,7 @@ impl Accumulator {
             failed: OnceLock::new(),
             spare: Mutex::default(),
             setback: Arc::default(),
+            unacknowledged: Default::default(),
         }
     }
 

@@ -11,6 +11,7 @@ mod lane;
 mod partitioner;
 mod sender;
 mod transaction;
+mod unacknowledged;
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -21,7 +22,7 @@ use tokio::sync::oneshot;
 
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, ConfigResource, GroupMetadata, lock};
-use crate::types::{Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{BrokerId, Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Pen, Topic};
 use partitioner::Chooser;
@@ -270,6 +271,13 @@ impl Producer {
     /// Returns a handle that reports why delivery is stalled. It can be shared with other tasks.
     pub fn setback(&self) -> Arc<Setback> {
         Arc::clone(&self.accumulator.setback)
+    }
+
+    /// Returns the brokers whose connection ended after records were sent to them with `acks=0`. Such records may be lost.
+    ///
+    /// Call it after [`Producer::flush`]. It waits up to two seconds for the brokers to process what was sent.
+    pub async fn disconnected_brokers(&self) -> Vec<BrokerId> {
+        self.accumulator.unacknowledged.disconnected_brokers().await.into_iter().collect()
     }
 
     /// Sends all buffered records and waits for their results, including those of records pushed during the call.

@@ -452,6 +452,7 @@ impl Sender {
             Err(error) => return self.on_done(Done::Answered(broker, number, Answered { answer: Err(error), batches })),
         };
         if acks == Acks::None {
+            self.accumulator.unacknowledged.record(broker, &connection);
             // A broker that reads no more must not hold up what is for the others.
             self.tasks.spawn(async move {
                 let sent = connection.send_unanswered(cap, &request, slots).await;
