@@ -113,6 +113,21 @@ fn records_come_out() {
 }
 
 #[test]
+fn input_formats() {
+    check("input");
+}
+
+#[test]
+fn jq_and_csv_output() {
+    check("output");
+}
+
+#[test]
+fn flags_of_other_tools() {
+    check("aliases");
+}
+
+#[test]
 fn topics() {
     check("topic");
 }

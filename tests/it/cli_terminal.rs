@@ -293,3 +293,39 @@ fn a_cluster_that_cannot_be_shown_any_more_is_still_taken_down() {
     assert!(up.wait().unwrap().success());
     assert_eq!(place.state_of(1), "stopped");
 }
+
+#[test]
+fn records_cannot_control_the_terminal() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "-k", "k\x07", "-H", "h=\x08"], "\x1b[2J\u{9b}".as_bytes());
+    for (flags, shown) in [
+        ("-K:", r"k\x07:\x1b[2J\u009b"),
+        ("-f '%h %v %v{json}'", r#"h=\x08 \x1b[2J\u009b "\u001b[2J\u009b""#),
+        ("--jq .value", r"\x1b[2J\u009b"),
+        ("--jq '[.value]' -J", r#"["\u001b[2J\u009b"]"#),
+    ] {
+        let terminal = klog(&node, &format!("consume t -e {flags}"));
+        terminal.shows(shown);
+        assert_eq!(terminal.ended(), Some(0));
+    }
+}
+
+#[test]
+fn top_scrolls_filters_and_has_help() {
+    let node = Node::start();
+    let names: Vec<String> = (0..60).map(|number| format!("queue{number:02}")).collect();
+    ok(&node, &Vec::from_iter(["topic", "create"].into_iter().chain(names.iter().map(String::as_str))), b"");
+    let mut top = klog(&node, "top");
+    top.shows("queue00");
+    let (end, up, home) = ("\x1b[F", "\x1b[A", "\x1b[H");
+    // In the filter and on the help page, q does not quit.
+    for (keys, shown) in
+        [(end, "queue59"), (up, "1 below"), (home, "queue00"), ("/qUEUE58\r", "queue58"), ("?", "any key"), ("q", "filter: qUEUE58")]
+    {
+        assert!(!top.text().contains(shown), "{shown} before {keys:?}");
+        top.press(keys);
+        top.shows(shown);
+    }
+    top.press("q");
+    assert_eq!(top.ended(), Some(0));
+}

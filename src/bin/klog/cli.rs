@@ -2,6 +2,7 @@
 //! A row says what may be typed; what it means is read in `cmd/`. It must never know a broker.
 
 mod access;
+mod aliases;
 mod bench;
 mod cluster;
 pub mod completion;
@@ -140,6 +141,8 @@ pub struct Flag {
     pub required: bool,
     /// Its value is the name of something, as those of plain arguments are.
     pub named: bool,
+    /// `-h` lists only its name, to fit one screen.
+    pub secondary: bool,
 }
 
 /// What a flag takes.
@@ -223,7 +226,7 @@ pub const fn rest(long: &'static str, value: &'static str, help: &'static str) -
 }
 
 const fn flag(long: &'static str, takes: Takes, help: &'static str) -> Flag {
-    Flag { long, short: None, takes, help, choices: &[], live: Live::Nothing, required: false, named: false }
+    Flag { long, short: None, takes, help, choices: &[], live: Live::Nothing, required: false, named: false, secondary: false }
 }
 
 impl Flag {
@@ -257,6 +260,12 @@ impl Flag {
         self
     }
 
+    /// Leaves its description out of `-h`.
+    pub const fn secondary(mut self) -> Flag {
+        self.secondary = true;
+        self
+    }
+
     fn is_plain(&self) -> bool {
         matches!(self.takes, Takes::Plain(_) | Takes::Plains(_) | Takes::Rest(_))
     }
@@ -272,7 +281,7 @@ impl Flag {
 
     fn arg(&self) -> Arg {
         let summary = self.help.lines().next().unwrap_or_default();
-        let mut arg = Arg::new(self.long).help(summary).long_help(self.full_help()).required(self.required);
+        let mut arg = Arg::new(self.long).help(summary).long_help(self.full_help()).required(self.required).hide_short_help(self.secondary);
         if !self.is_plain() {
             arg = arg.long(self.long);
             if let Some(letter) = self.short {
@@ -313,6 +322,8 @@ impl Verb {
 
     fn command(&self) -> Command {
         let below: Vec<String> = [self.more.to_owned(), examples(self.examples)].into_iter().filter(|text| !text.is_empty()).collect();
+        let secondary: Vec<&str> = self.flags.iter().filter(|flag| flag.secondary).map(|flag| flag.long).collect();
+        let more = if secondary.is_empty() { String::new() } else { format!("More:       --{}\n", secondary.join(", --")) };
         Command::new(self.name)
             .aliases(self.alias())
             .about(self.about)
@@ -321,7 +332,7 @@ impl Verb {
             .subcommand_required(self.run.is_none())
             .arg_required_else_help(self.run.is_none())
             .disable_help_subcommand(true)
-            .after_help(COMMON_SUMMARY)
+            .after_help(more + COMMON_SUMMARY)
             .after_long_help(below.join("\n\n"))
     }
 }
@@ -427,7 +438,7 @@ fn refuse(error: &clap::Error, command_name: &str) -> anyhow::Result<()> {
         return Err(Silent(crate::exit::USAGE).into());
     }
     let (message, hint) = told(&error.render().to_string(), command_name);
-    Err(Failure::usage(message).hint(habits::of_others(error).unwrap_or(hint)).into())
+    Err(Failure::usage(message).hint(hint).into())
 }
 
 /// What is wrong and what to do, out of clap's paragraphs.

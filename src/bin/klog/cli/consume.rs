@@ -8,6 +8,8 @@ pub const VERB: Verb = Verb {
     about: "Consume records and print them to stdout",
     more: "By default, reads from the start and keeps waiting for new records. Partitions added in the meantime, and new topics that \
            match -r, are read from their start.\n\n\
+           On a terminal, control characters in records are escaped and JSON is coloured (unless NO_COLOR is set). Pipes and files get \
+           the bytes unchanged.\n\n\
            Positions (-o):\n\
            start    the log start offset\n\
            end      the end of the partition\n\
@@ -54,6 +56,7 @@ pub const VERB: Verb = Verb {
         ("klog consume orders -e -f '%p %o %k: %s\\n'", "Print all records with partition, offset and key, then exit"),
         ("klog consume orders -o @-1h:end -J", "Print the last hour as JSON lines"),
         ("klog consume orders --tail 10", "Print the ten newest records across all partitions, then wait for more"),
+        ("klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv", "Export large orders for a spreadsheet"),
         ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
         ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
     ],
@@ -66,7 +69,7 @@ pub const VERB: Verb = Verb {
         one("protocol", "NAME", "Group protocol [default: classic]\n'consumer' selects the KIP-848 protocol.")
             .choices(&["classic", "consumer"]),
         one("instance-id", "ID", "Join as a static member (group.instance.id)\nA static member can restart without a rebalance.").named(),
-        one(
+        many(
             "offset",
             "POSITION",
             "Start offset, @TIME or range [default: start]\n\
@@ -92,6 +95,20 @@ pub const VERB: Verb = Verb {
         switch("exit", "Exit at the current end of the partitions").short('e'),
         one("format", "FORMAT", "Print records with a format string").short('f'),
         switch("json-lines", "Print each record as a line of JSON").short('J'),
+        one(
+            "output",
+            "TYPE",
+            "Print text (default), json (same as -J) or csv\n\
+             CSV has one row per record, or per result of --jq. A cell that a spreadsheet would evaluate gets a leading apostrophe.",
+        )
+        .choices(&["text", "json", "csv"]),
+        one(
+            "jq",
+            "EXPR",
+            "Filter and project records with a jq expression\n\
+             Its input is the object that '-J --value json' prints: .key, .value, .headers, .topic, .partition, .offset and .timestamp. \
+             Each result is one line; strings are quoted only with -J. An error in the expression stops the command.",
+        ),
         one("value", "TYPE", "With -J, print values as text (default) or json\n'json' embeds JSON values instead of quoting them.")
             .choices(&["text", "json"]),
         one("key-delimiter", "DELIM", "Print the key and DELIM before each value").short('K'),

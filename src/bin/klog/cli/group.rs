@@ -59,8 +59,8 @@ const RESET: Verb = Verb {
            group:OTHER  the committed offsets of another group\n\n\
            TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as -1h. Without a UTC offset it is local \
            time (TZ). A time more than a day in the future is rejected.\n\n\
-           FILE has topic,partition,offset lines, as written by 'klog group export' or a spreadsheet. If the lines start with a group \
-           column, only those for GROUP are used.\n\n\
+           FILE has [group,]topic,partition,offset lines, as written by 'klog group export'. With a header row, columns may be in any \
+           order and others are ignored. If there is a group column, only the rows for GROUP are used.\n\n\
            Without -t, the targets earliest, latest, N and @TIME apply to every partition of the topics in which the group has \
            committed offsets. For a group used by 'klog mirror' or 'klog topic copy', they apply only to partitions with a committed \
            offset.",

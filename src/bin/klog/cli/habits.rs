@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command};
 
+use super::aliases;
 use crate::exit::Failure;
 
 /// The flags whose values may well begin with `=`.
@@ -22,6 +22,12 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
     let mut properties = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
         let text = word.to_str().unwrap_or_default();
+        let next = words.peek().and_then(|next| next.to_str()).filter(|next| !is_flag(root, verb, &command_name, next));
+        if let Some(translation) = aliases::translate(root, verb, &command_name, text, next)? {
+            let rest = words.skip(usize::from(translation.uses_next));
+            words = Vec::from_iter(translation.words.into_iter().map(OsString::from).chain(rest)).into_iter().peekable();
+            continue;
+        }
         let with_values = || verb.get_arguments().chain(root.get_arguments()).filter(|flag| flag.get_action().takes_values());
         let (before, attached) = text.split_once('=').map_or((text, None), |(before, value)| (before, Some(value)));
         let name = attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
@@ -62,7 +68,7 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
             break;
         }
         if let Some(flag) = wanting.filter(|flag| flag.is_allow_hyphen_values_set())
-            && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, verb, next))
+            && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, verb, &command_name, next))
         {
             let failure = Failure::usage(format!("{text} requires a value, but is followed by the flag {next}"));
             return Err(failure.hint(format!("to use it as the value, write --{}={next}", flag.get_id())));
@@ -75,11 +81,13 @@ pub(super) fn respelled(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
 }
 
 /// Whether a word is a flag of this verb. Values may begin with `-`, but where a shell's variable is empty, `-g $GROUP --dry-run` is not to act.
-fn is_flag(root: &Command, verb: &Command, word: &str) -> bool {
+fn is_flag(root: &Command, verb: &Command, command_name: &str, word: &str) -> bool {
     let flags = || verb.get_arguments().chain(root.get_arguments());
     if let Some(long) = word.strip_prefix("--") {
         let long = long.split_once('=').map_or(long, |(long, _)| long);
-        return long == "help" || flags().any(|flag| flag.get_long() == Some(long));
+        return long == "help"
+            || aliases::is_known(command_name, &format!("--{long}"))
+            || flags().any(|flag| flag.get_long() == Some(long));
     }
     let letters = word.strip_prefix('-').unwrap_or_default();
     !letters.is_empty() && letters.chars().all(|letter| letter == 'h' || flags().any(|flag| flag.get_short() == Some(letter)))
@@ -114,22 +122,4 @@ fn is_needless(verb: &Command, flag: &str) -> Result<bool, Failure> {
                 .hint(format!("pass the {name} name as a positional argument")))
         }
     }
-}
-
-/// What is typed here for a flag of kcat or of Kafka's tools.
-pub(super) fn of_others(error: &clap::Error) -> Option<String> {
-    let flag = error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument)?.to_string();
-    let verb = match flag.as_str() {
-        "-C" => "consume",
-        "-P" => "produce",
-        "-G" => "consume -g GROUP",
-        "-L" => "topic describe",
-        "-Q" => "topic offsets",
-        "--command-config" | "--producer.config" | "--consumer.config" => {
-            return Some("use -F FILE to read client properties from a file".to_owned());
-        }
-        "--bootstrap-server" => return Some("use -b HOST:PORT to set the bootstrap brokers".to_owned()),
-        _ => return None,
-    };
-    Some(format!("the equivalent of 'kcat {flag}' is 'klog {verb}'"))
 }

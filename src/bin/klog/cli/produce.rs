@@ -9,6 +9,8 @@ pub const VERB: Verb = Verb {
     more: "Each input line becomes one record, including empty lines and a last line without a newline. Records are sent as they arrive \
            unless linger.ms is set. The topic's max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
            bytes.\n\n\
+           gzip, zstd, a byte order mark, UTF-16 and CRLF or CR line endings are detected at the start of the input and decoded. With \
+           -D, -f or --whole, the input is read byte for byte.\n\n\
            Input format (-f):\n\
            %t      topic\n\
            %p      partition\n\
@@ -33,6 +35,7 @@ pub const VERB: Verb = Verb {
     examples: &[
         ("seq 1 1000 | klog produce numbers", "Produce one record per line"),
         ("klog produce orders -K: -z zstd -l orders.txt", "Produce the key:value lines of a file, compressed with zstd"),
+        ("klog produce orders --input csv --key-field id -l orders.csv", "Produce each row as a JSON object, keyed by its id column"),
         ("klog consume a -e -J | klog produce b -J", "Copy a topic with its keys, values, headers and timestamps"),
         ("klog produce prices -l prices.txt --txn import", "Produce a file atomically, in one transaction"),
     ],
@@ -54,13 +57,33 @@ pub const VERB: Verb = Verb {
             "acks",
             "ACKS",
             "Required acks: 0, 1 or all [default: all]\n\
-             With 0, rejected records are not reported, and the records after them may be lost too. With 1, retries can duplicate or \
+             With 0, a broker rejects a record by closing the connection, which can lose later ones. With 1, retries can duplicate or \
              reorder records; -X max.in.flight.requests.per.connection=1 preserves the order.",
         )
         .choices(&["0", "1", "all"]),
-        several("lines", "FILE", "Read lines from these files (- for stdin)").short('l').live(Live::Files),
+        several("lines", "FILE", "Read from these files (- for stdin)").short('l').live(Live::Files),
         several("whole", "FILE", "Send each file as one record\nWithout FILE, sends all of stdin as one record.").live(Live::Files),
-        switch("json-lines", "Read JSON lines, as printed by 'klog consume -J'").short('J'),
+        switch("json-lines", "Read records as printed by 'klog consume -J'\nAlso reads the JSON output of kcat, rpk, kaf and kafkactl.")
+            .short('J'),
+        one(
+            "input",
+            "TYPE",
+            "Read values from json, csv or tsv\n\
+             Each JSON document, or element of a top-level array, becomes one compact value. Each row becomes a JSON object of strings, \
+             named by the header. A document or row is limited to 64 MiB and 512 levels of nesting.",
+        )
+        .choices(&["json", "csv", "tsv"]),
+        one("key-field", "FIELD", "With --input, take the key from this field\nFIELD is a column name or a path such as customer.id.")
+            .named()
+            .secondary(),
+        one(
+            "timestamp-field",
+            "FIELD",
+            "With --input, take the timestamp from this field\nAccepts RFC 3339, a local date, or epoch seconds or milliseconds.",
+        )
+        .named()
+        .secondary(),
+        many("header-field", "[NAME=]FIELD", "With --input, copy this field to a header (repeatable)").named().secondary(),
         one("format", "FORMAT", "Parse the input with a format string").short('f'),
         one(
             "timestamp",
@@ -89,7 +112,7 @@ pub const VERB: Verb = Verb {
             "failed",
             "FILE",
             "Save failed records to FILE as JSON lines\n\
-             Each has its line number and the reason. An existing FILE is replaced. Because it may be this run's input, it is kept as \
+             Each has its file, line and the reason. An existing FILE is replaced. Because it may be this run's input, it is kept as \
              FILE.before (if it can be renamed) when the run stops before the end of the input, a record fails while an input pipe is \
              still open, or a pipe delivers fewer records than FILE had lines.",
         )

@@ -1,23 +1,47 @@
-//! Splits a byte stream into records. Records borrow from the input buffer; this module does no I/O.
+//! The input pipeline: [`InputDecoder`] decompresses and transcodes a stream, and [`RecordParser`] frames it and maps each frame to a record.
 
+mod decode;
+mod documents;
+pub(super) mod envelope;
+mod fields;
 mod format;
+mod header;
+mod parser;
+pub(super) mod table;
 
 use std::borrow::Cow;
 
 use memchr::{memchr, memmem};
 
-use super::jsonl;
 use super::record::InputRecord;
+use super::text::excerpt;
 use crate::config::text::BYTE_ORDER_MARK;
+pub use decode::InputDecoder;
+pub use fields::FieldMapping;
 pub use format::InputFormat;
+pub use parser::RecordParser;
+
+const NOT_UTF8: &str = "not valid UTF-8; convert the input, for example with 'iconv -f WINDOWS-1252 -t UTF-8'";
+const UNMARKED_UTF16: &str = "the input looks like UTF-16 without a byte order mark; convert it with iconv";
 
 /// How the input is split into records.
 #[derive(Debug)]
 pub enum Framing {
-    /// Text between delimiters.
+    /// Lines of text. The first line decides whether they end in LF, CRLF or CR.
+    Lines {
+        /// Ends the key within a line.
+        key: Option<Delimiter>,
+    },
+    /// Bytes between delimiters.
     Delimited(Delimited),
-    /// One record per line, in the [`jsonl`] format.
+    /// JSON envelopes, which hold a record's key, value and metadata.
     JsonLines,
+    /// Each JSON document is a value.
+    Json(FieldMapping),
+    /// Each row is a value, as a JSON object. The delimiter is detected.
+    Csv(FieldMapping),
+    /// Like [`Framing::Csv`], delimited by tabs.
+    Tsv(FieldMapping),
     /// The entire input is one value.
     Whole,
     /// Records match a format string.
@@ -59,6 +83,7 @@ impl Delimiter {
         }
     }
 
+    #[inline]
     fn find(&self, input: &[u8]) -> Option<usize> {
         match self {
             Delimiter::Byte(byte) => memchr(*byte, input),
@@ -72,8 +97,10 @@ impl Delimiter {
 pub enum ParseStep<'a> {
     /// A record and the number of bytes consumed.
     Record(InputRecord<'a>, usize),
-    /// The number of bytes to skip, such as a blank line.
+    /// The length of an item that takes a record number but is not sent, such as a control record.
     Skip(usize),
+    /// The length of text between records.
+    Padding(usize),
     /// More input is needed.
     More,
 }
@@ -87,34 +114,34 @@ pub struct InputError {
     pub consumed: Option<usize>,
 }
 
-impl Framing {
-    /// Parses the first record of `input`. `at_end` means that no more input follows.
-    #[inline]
-    pub fn step<'a>(&self, input: &'a [u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
-        match self {
-            Framing::Delimited(shape) => Ok(shape.step(input, at_end)),
-            Framing::JsonLines => step_json(input, at_end),
-            Framing::Whole if !at_end => Ok(ParseStep::More),
-            Framing::Whole => {
-                Ok(ParseStep::Record(InputRecord { value: Some(Cow::Borrowed(input)), ..InputRecord::default() }, input.len()))
-            }
-            Framing::Format(format) => format.step(input, at_end),
+impl InputError {
+    fn fatal(reason: String) -> InputError {
+        InputError { reason, consumed: None }
+    }
+}
+
+/// Distinct messages about input that is accepted but probably a mistake.
+#[derive(Default)]
+struct Warnings(Vec<String>);
+
+impl Warnings {
+    fn add(&mut self, message: &str) {
+        if !self.0.iter().any(|known| known == message) {
+            self.0.push(message.to_owned());
         }
     }
+}
 
-    /// Returns warnings if the start of the input shows UTF-16, a byte order mark or CRLF line endings.
-    pub fn encoding_warnings(&self, first: &[u8]) -> impl Iterator<Item = &'static str> {
-        let is_lines = matches!(self, Framing::Delimited(Delimited { record: Delimiter::Byte(b'\n'), .. }));
-        let is_wide = matches!(first, [0xff, 0xfe, _, 0, ..] | [0xfe, 0xff, 0, ..]) && (is_lines || matches!(self, Framing::JsonLines));
-        let is_marked = first.starts_with(BYTE_ORDER_MARK.as_bytes()) && matches!(self, Framing::Delimited(_) | Framing::Format(_));
-        let has_returns = is_lines && memchr(b'\n', first).is_some_and(|at| first[..at].ends_with(b"\r"));
-        let message = [
-            is_wide.then_some("the input looks like UTF-16 but is read as raw bytes; convert it with 'iconv -f UTF-16 -t UTF-8'"),
-            is_marked
-                .then_some("the input starts with a byte order mark, which becomes part of the first record; remove it with 'tail -c +4'"),
-            has_returns.then_some(r"the first line ends in CR LF, and the CR becomes part of the record; use -D '\r\n' to strip it"),
-        ];
-        message.into_iter().flatten()
+impl Framing {
+    /// Returns whether the input is text and should be decoded. Other input is read byte for byte.
+    pub fn is_text(&self) -> bool {
+        !matches!(self, Framing::Delimited(_) | Framing::Whole | Framing::Format(_))
+    }
+
+    /// Returns a warning if the input starts with a byte order mark that this framing keeps.
+    pub fn encoding_warning(&self, start: &[u8]) -> Option<&'static str> {
+        (start.starts_with(BYTE_ORDER_MARK.as_bytes()) && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
+            .then_some("the input starts with a byte order mark, which becomes part of the first record; remove it with 'tail -c +4'")
     }
 }
 
@@ -122,18 +149,18 @@ impl Delimited {
     #[inline]
     fn step<'a>(&self, input: &'a [u8], at_end: bool) -> ParseStep<'a> {
         let Some((text, consumed)) = piece(&self.record, input, at_end) else { return ParseStep::More };
-        let (key, value) = match &self.key {
-            None => (None, text),
-            Some(delimiter) => match delimiter.find(text) {
-                None => (None, text),
-                Some(at) => (Some(&text[..at]), &text[at + delimiter.bytes().len()..]),
-            },
-        };
-        ParseStep::Record(
-            InputRecord { key: key.map(Cow::Borrowed), value: Some(Cow::Borrowed(value)), ..InputRecord::default() },
-            consumed,
-        )
+        ParseStep::Record(split_key(self.key.as_ref(), text), consumed)
     }
+}
+
+/// Splits at the first key delimiter. Text without one has no key.
+#[inline]
+fn split_key<'a>(delimiter: Option<&Delimiter>, text: &'a [u8]) -> InputRecord<'a> {
+    let (key, value) = match delimiter.and_then(|delimiter| piece(delimiter, text, false)) {
+        Some((key, consumed)) => (Some(Cow::Borrowed(key)), &text[consumed..]),
+        None => (None, text),
+    };
+    InputRecord { key, value: Some(Cow::Borrowed(value)), ..InputRecord::default() }
 }
 
 /// Returns the text before the delimiter and the number of bytes consumed. The last record needs no delimiter.
@@ -146,20 +173,6 @@ fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'
     }
 }
 
-fn step_json(input: &[u8], at_end: bool) -> Result<ParseStep<'_>, InputError> {
-    let Some((line, consumed)) = piece(&Delimiter::Byte(b'\n'), input, at_end) else { return Ok(ParseStep::More) };
-    // RFC 8259, section 8.1. In concatenated files, any line may start with a byte order mark.
-    let line = line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(line);
-    if line.trim_ascii().is_empty() {
-        return Ok(ParseStep::Skip(consumed));
-    }
-    match jsonl::parse(line) {
-        Ok(Some(parsed)) => Ok(ParseStep::Record(parsed, consumed)),
-        Ok(None) => Ok(ParseStep::Skip(consumed)),
-        Err(reason) => Err(InputError { reason, consumed: Some(consumed) }),
-    }
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 pub(super) mod tests {
@@ -168,14 +181,15 @@ pub(super) mod tests {
     /// All records of `input`, as if it came in chunks of `chunk` bytes: "key=value" or "value", `~` for null.
     pub fn all(shape: &Framing, input: &[u8], chunk: usize) -> Vec<String> {
         let (mut seen, mut given, mut records) = (0, 0, Vec::new());
+        let mut parser = RecordParser::new(shape);
         loop {
             let at_end = given == input.len();
-            match shape.step(&input[seen..given], at_end) {
+            match parser.step(&input[seen..given], at_end) {
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     records.push(show(&parsed));
                     seen += consumed;
                 }
-                Ok(ParseStep::Skip(consumed)) => seen += consumed,
+                Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => seen += consumed,
                 Ok(ParseStep::More) if at_end => break,
                 Ok(ParseStep::More) => given = input.len().min(given + chunk),
                 Err(bad) => {
@@ -186,7 +200,7 @@ pub(super) mod tests {
                     }
                 }
             }
-            if seen == input.len() && at_end {
+            if matches!(shape, Framing::Whole) && at_end {
                 break;
             }
         }
@@ -218,7 +232,7 @@ pub(super) mod tests {
         Framing::Delimited(Delimited { record: Delimiter::new(record).unwrap(), key: Delimiter::new(key) })
     }
 
-    fn check(shape: &Framing, input: &str, expected: &[&str]) {
+    pub fn check(shape: &Framing, input: &str, expected: &[&str]) {
         for chunk in [1, 2, 3, 1000] {
             assert_eq!(all(shape, input.as_bytes(), chunk), expected, "{shape:?} {input:?} by {chunk}");
         }
@@ -235,7 +249,7 @@ pub(super) mod tests {
         check(&delimited(b"\0", b""), "a\nb\0c", &["a\nb", "c"]);
         check(&Framing::Whole, "a\nb", &["a\nb"]);
         assert_eq!(
-            Framing::Whole.step(b"", true),
+            RecordParser::new(&Framing::Whole).step(b"", true),
             Ok(ParseStep::Record(InputRecord { value: Some(Cow::Borrowed(b"")), ..InputRecord::default() }, 0))
         );
     }
@@ -243,6 +257,6 @@ pub(super) mod tests {
     #[test]
     fn json_lines() {
         let input = "{\"value\":\"a\",\"key\":null,\"partition\":3,\"timestamp\":5}\n \n{\"topic\":\"t\",\"value\":null}\n{\"control\":true}\nnope\n{\"value\":\"z\"}";
-        check(&Framing::JsonLines, input, &["a p3 t5", "~ in t", "! not a JSON object", "z"]);
+        check(&Framing::JsonLines, input, &["a p3 t5", "~ in t", "! invalid JSON: expected a value at column 2", "z"]);
     }
 }

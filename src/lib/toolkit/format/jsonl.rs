@@ -1,13 +1,10 @@
 //! A lossless JSON Lines encoding of records. Null is `null` and empty is `""`. A field that is not UTF-8 is written as base64, with the
 //! suffix `_b64` on its name.
 
-use std::borrow::Cow;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
-use serde_json::value::RawValue;
 
+use super::json;
 use super::record::{InputRecord, RecordView};
 
 /// Which fields are written as nested JSON instead of strings, if they are valid JSON.
@@ -49,11 +46,8 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
 }
 
 /// Appends an undelivered record as a line that can be produced again.
-pub fn write_failed(out: &mut Vec<u8>, record: &InputRecord<'_>, line: u64, error: &str) {
-    out.extend_from_slice(b"{\"line\":");
-    write_number(out, i64::try_from(line).unwrap_or(i64::MAX));
-    out.extend_from_slice(b",\"error\":");
-    write_string(out, error);
+pub fn write_failed(out: &mut Vec<u8>, record: &InputRecord<'_>, file: Option<&str>, line: u64, error: &str) {
+    write_cause(out, file, line, error);
     if let Some(topic) = &record.topic {
         out.extend_from_slice(b",\"topic\":");
         write_string(out, topic);
@@ -71,15 +65,23 @@ pub fn write_failed(out: &mut Vec<u8>, record: &InputRecord<'_>, line: u64, erro
     write_headers(out, record.headers.iter().map(|(name, value)| (&name[..], value.as_deref())));
 }
 
-/// Appends unparsable input as one line. [`parse`] rejects such a line until it is corrected.
-pub fn write_unparsed(out: &mut Vec<u8>, input: &[u8], line: u64, error: &str) {
+/// Appends unparsable input as one line. Such a line cannot be produced until it is corrected.
+pub fn write_unparsed(out: &mut Vec<u8>, input: &[u8], file: Option<&str>, line: u64, error: &str) {
+    write_cause(out, file, line, error);
+    out.push(b',');
+    write_field(out, "input", Some(input));
+    out.extend_from_slice(b"}\n");
+}
+
+fn write_cause(out: &mut Vec<u8>, file: Option<&str>, line: u64, error: &str) {
     out.extend_from_slice(b"{\"line\":");
     write_number(out, i64::try_from(line).unwrap_or(i64::MAX));
     out.extend_from_slice(b",\"error\":");
     write_string(out, error);
-    out.push(b',');
-    write_field(out, "input", Some(input));
-    out.extend_from_slice(b"}\n");
+    if let Some(file) = file {
+        out.extend_from_slice(b",\"file\":");
+        write_string(out, file);
+    }
 }
 
 /// Appends the list of headers and ends the line.
@@ -101,13 +103,12 @@ fn write_headers<'h>(out: &mut Vec<u8>, headers: impl Iterator<Item = (&'h [u8],
 /// Writes a field as nested JSON if possible. `null` and JSON strings are never nested, because they would not round-trip.
 fn write_embedded(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>, embedded: bool) {
     let is_text = |bytes: &&[u8]| matches!(bytes.trim_ascii_start().first(), Some(b'n' | b'"'));
-    let embedded = embedded && !bytes.as_ref().is_some_and(is_text);
-    match if embedded { bytes.and_then(compact) } else { None } {
-        Some(json) => {
+    match bytes.filter(|bytes| embedded && !is_text(bytes) && json::is_valid(bytes)) {
+        Some(text) => {
             out.push(b'"');
             out.extend_from_slice(name.as_bytes());
             out.extend_from_slice(b"\":");
-            out.extend_from_slice(&json);
+            json::write_compact(out, text);
         }
         None => write_field(out, name, bytes),
     }
@@ -140,17 +141,19 @@ pub(super) fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
 
 /// Appends a JSON string.
 pub(super) fn write_string(out: &mut Vec<u8>, text: &str) {
-    const HEX: &[u8; 16] = b"0123456789abcdef";
     out.push(b'"');
-    let bytes = text.as_bytes();
-    let mut plain = 0;
-    for (at, &byte) in bytes.iter().enumerate() {
-        // DEL and above need no escape; most text has none at all.
-        if b' ' <= byte && byte != b'"' && byte != b'\\' {
-            continue;
-        }
-        out.extend_from_slice(&bytes[plain..at]);
-        plain = at + 1;
+    write_escaped(out, text.as_bytes());
+    out.push(b'"');
+}
+
+/// Appends the content of a JSON string.
+pub(super) fn write_escaped(out: &mut Vec<u8>, mut bytes: &[u8]) {
+    const HEX: &[u8; 16] = b"0123456789abcdef";
+    loop {
+        let (plain, rest) = bytes.split_at(json::unescaped_len(bytes));
+        out.extend_from_slice(plain);
+        let Some((&byte, rest)) = rest.split_first() else { return };
+        bytes = rest;
         match byte {
             b'"' => out.extend_from_slice(b"\\\""),
             b'\\' => out.extend_from_slice(b"\\\\"),
@@ -164,8 +167,6 @@ pub(super) fn write_string(out: &mut Vec<u8>, text: &str) {
             }
         }
     }
-    out.extend_from_slice(&bytes[plain..]);
-    out.push(b'"');
 }
 
 /// Appends a number in decimal digits.
@@ -187,142 +188,13 @@ pub(super) fn write_number(out: &mut Vec<u8>, number: i64) {
     out.extend_from_slice(&digits[at..]);
 }
 
-/// Removes whitespace from JSON, preserving numbers and key order. Returns `None` for invalid JSON.
-fn compact(bytes: &[u8]) -> Option<Vec<u8>> {
-    serde_json::from_slice::<&RawValue>(bytes).ok()?;
-    let mut out = Vec::with_capacity(bytes.len());
-    let (mut quoted, mut escaped) = (false, false);
-    for &byte in bytes {
-        match (quoted, byte) {
-            (true, _) if escaped => escaped = false,
-            (true, b'\\') => escaped = true,
-            (_, b'"') => quoted = !quoted,
-            (false, b' ' | b'\n' | b'\r' | b'\t') => continue,
-            (true | false, _) => {}
-        }
-        out.push(byte);
-    }
-    Some(out)
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Line<'a> {
-    #[serde(borrow)]
-    topic: Option<Cow<'a, str>>,
-    partition: Option<i32>,
-    #[serde(default, rename = "offset")]
-    _offset: Option<i64>,
-    timestamp: Option<i64>,
-    #[serde(borrow, default, rename = "timestamp_type")]
-    _timestamp_type: Option<Cow<'a, str>>,
-    #[serde(default, rename = "leader_epoch")]
-    _leader_epoch: Option<i32>,
-    #[serde(default)]
-    control: bool,
-    /// [`write_failed`] adds the line number and the error.
-    #[serde(default, rename = "line")]
-    _line: Option<u64>,
-    #[serde(borrow, default, rename = "error")]
-    _error: Option<Cow<'a, str>>,
-    /// The raw input saved by [`write_unparsed`].
-    #[serde(borrow, default)]
-    input: Option<&'a RawValue>,
-    #[serde(borrow, default)]
-    input_b64: Option<&'a RawValue>,
-    #[serde(borrow)]
-    key: Option<&'a RawValue>,
-    #[serde(borrow)]
-    key_b64: Option<Cow<'a, str>>,
-    #[serde(borrow)]
-    value: Option<&'a RawValue>,
-    #[serde(borrow)]
-    value_b64: Option<Cow<'a, str>>,
-    #[serde(borrow, default)]
-    headers: Vec<LineHeader<'a>>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LineHeader<'a> {
-    #[serde(borrow)]
-    name: Option<&'a RawValue>,
-    #[serde(borrow)]
-    name_b64: Option<Cow<'a, str>>,
-    #[serde(borrow)]
-    value: Option<&'a RawValue>,
-    #[serde(borrow)]
-    value_b64: Option<Cow<'a, str>>,
-}
-
-/// Parses one line. Returns `Ok(None)` for a control record. The error message does not include the line number.
-pub fn parse(line: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
-    // serde would accept an array as positional fields.
-    if !line.trim_ascii_start().starts_with(b"{") {
-        return Err("not a JSON object".to_owned());
-    }
-    let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
-        if error.to_string().starts_with("unknown field `tstype`") {
-            return "kcat's JSON format is not supported because it corrupts binary data; convert text records with jq -c \
-                 '{key, value: .payload}'"
-                .to_owned();
-        }
-        let hint = if error.is_eof() { "; expected one object per line, as written by 'jq -c'" } else { "" };
-        error.to_string().replace(" at line 1 column", " at column") + hint
-    })?;
-    if line.input.is_some() || line.input_b64.is_some() {
-        return Err(
-            "--failed saved this line as unparsable input: correct the text in its \"input\" field and produce that instead".to_owned()
-        );
-    }
-    if line.control {
-        return Ok(None);
-    }
-    let mut headers = Vec::with_capacity(line.headers.len());
-    for header in line.headers {
-        let name = field("name", header.name, header.name_b64)?.ok_or("missing header name")?;
-        headers.push((name, field("value", header.value, header.value_b64)?));
-    }
-    if let Some(partition) = line.partition.filter(|partition| *partition < 0) {
-        return Err(format!("invalid partition {partition}"));
-    }
-    line.timestamp.map(super::time::check_timestamp).transpose()?;
-    Ok(Some(InputRecord {
-        topic: line.topic,
-        partition: line.partition,
-        timestamp: line.timestamp,
-        key: field("key", line.key, line.key_b64)?,
-        value: field("value", line.value, line.value_b64)?,
-        headers,
-    }))
-}
-
-/// Decodes a field. A string gives its content, null gives `None`, and any other value gives its JSON text.
-fn field<'a>(name: &str, json: Option<&'a RawValue>, base64: Option<Cow<'a, str>>) -> Result<Option<Cow<'a, [u8]>>, String> {
-    let Some(json) = json.map(RawValue::get) else {
-        let decode = |text: Cow<'_, str>| STANDARD.decode(text.as_bytes()).map_err(|error| format!("{name}_b64: {error}"));
-        return Ok(base64.map(decode).transpose()?.map(Cow::Owned));
-    };
-    if base64.is_some() {
-        return Err(format!("cannot set both {name} and {name}_b64"));
-    }
-    if !json.starts_with('"') {
-        return Ok(Some(Cow::Borrowed(json.as_bytes())));
-    }
-    match serde_json::from_str::<Text<'a>>(json).map_err(|error| format!("{name}: {error}"))?.0 {
-        Cow::Borrowed(text) => Ok(Some(Cow::Borrowed(text.as_bytes()))),
-        Cow::Owned(text) => Ok(Some(Cow::Owned(text.into_bytes()))),
-    }
-}
-
-#[derive(Deserialize)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
     use proptest::prelude::*;
 
+    use super::super::input::envelope::parse;
+    use super::super::input::{Framing, tests::all};
     use super::super::record::{BatchMetadata, HeaderView, LogOffsets};
     use super::*;
 
@@ -391,21 +263,22 @@ mod tests {
     #[test]
     fn errors_name_the_cause() {
         for (line, message) in [
-            ("", "not a JSON object"),
-            ("[]", "not a JSON object"),
-            ("{", "EOF"),
+            ("1", "not a JSON object"),
+            ("[[]]", "not a JSON object"),
+            ("{", "incomplete"),
+            (r#"{"error":{"code":"usage"}}"#, "unknown field `error`"),
             (r#"{"valeu":"x"}"#, "unknown field `valeu`"),
-            (r#"{"topic":"t","tstype":"create","ts":1,"broker":1,"key":null,"payload":"v"}"#, "kcat"),
-            (r#"{"value":"x","value_b64":""}"#, "both value and value_b64"),
+            (r#"{"topic":"t","value_size":3}"#, "meta-only"),
+            (r#"{"value":"x","value_b64":""}"#, "more than one field sets the value"),
             (r#"{"value_b64":"?"}"#, "value_b64"),
             (r#"{"headers":[{"value":"x"}]}"#, "missing header name"),
-            (r#"{"value":"x"} trailing"#, "trailing"),
+            (r#"{"value":"x"} trailing"#, "expected the end of the line"),
             (r#"{"value":"\ud800"}"#, "value"),
             (r#"{"value":"x","partition":-1}"#, "invalid partition -1"),
             (r#"{"value":"x","timestamp":-5}"#, "invalid timestamp -5"),
         ] {
-            let error = parse(line.as_bytes()).unwrap_err();
-            assert!(error.contains(message), "{line}: {error}");
+            let error = all(&Framing::JsonLines, line.as_bytes(), 1000).concat();
+            assert!(error.starts_with('!') && error.contains(message), "{line}: {error}");
         }
         assert!(parse(br#"{"control":true,"key_b64":"AAAAAQ=="}"#).unwrap().is_none());
     }

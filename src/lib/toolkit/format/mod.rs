@@ -1,13 +1,17 @@
 //! Text representations of records, offsets and times.
 
+pub mod csv_output;
 pub mod escape;
 pub mod filter;
 pub mod input;
 pub mod internal;
+pub mod jq;
+mod json;
 pub mod jsonl;
 pub mod offset_expr;
 pub mod offsets_csv;
 pub mod output;
 pub mod record;
+pub mod terminal;
 pub mod text;
 pub mod time;

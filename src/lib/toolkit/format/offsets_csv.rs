@@ -2,41 +2,60 @@
 
 use std::collections::BTreeMap;
 
+use super::input::table::{RowReader, filled_width};
 use crate::toolkit::ToolError;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// The committed offset of each partition.
 pub type GroupOffsets = BTreeMap<TopicPartition, Offset>;
 
-const COLUMNS: [&str; 3] = ["topic", "partition", "offset"];
+/// The accepted names of the topic, partition, offset and group columns, in lower case and without punctuation.
+const COLUMNS: [&[&str]; 4] = [
+    &["topic", "topicname"],
+    &["partition", "partitionid"],
+    &["offset", "newoffset", "currentoffset", "committedoffset", "committed"],
+    &["group", "groupid", "groupname", "consumergroup", "consumergroupid"],
+];
 
-/// Parses lines of `[group,]topic,partition,offset`, skipping those of other groups. Errors include the line number.
+/// The optional group, and the topic, partition and offset.
+type Fields = (Option<String>, [String; 3]);
+
+/// Parses a table with a header, or lines of `[group,]topic,partition,offset`. Skips other groups. Errors include the line number.
 pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
+    let is_data = |line: &str| fields(line).is_some_and(|(_, [_, partition, _])| integer(&partition).is_some());
+    let title_len = text.lines().take_while(|line| !is_data(line)).position(|line| Header::parse(line).is_some());
+    // If so, the first column holds groups, whatever its name.
+    let starts_with_group = text.lines().filter_map(fields).any(|(first, _)| first.as_deref() == Some(group));
     let mut positions = GroupOffsets::new();
-    let mut has_groups = None;
-    for (number, line) in (1..).zip(text.lines()) {
+    let (mut header, mut has_groups) = (None, None);
+    let mut lines = (1..).zip(text.lines()).skip(title_len.unwrap_or(0));
+    while let Some((number, line)) = lines.next() {
+        let is_comment = line.trim_start().starts_with('#') && !line.starts_with(group) || number == 1 && line.starts_with("sep=");
+        if is_comment || line.trim_matches([',', ';', ' ', '\t', '"']).is_empty() {
+            continue;
+        }
+        if let Some(found) = Header::parse(line) {
+            header = Some(Header { group: found.group.or((starts_with_group && found.columns == [1, 2, 3]).then_some(0)), ..found });
+            continue;
+        }
         let wrong = |what: &str| ToolError::invalid(format!("line {number}: '{line}' {what}"));
-        let unreadable = || wrong("is not in the format topic,partition,offset");
-        // Spreadsheets write trailing empty cells.
-        let cells = line.trim_end_matches([',', ';', ' ', '\t']);
-        if cells.is_empty() {
-            continue;
-        }
-        let (named, fields) = fields(cells).ok_or_else(unreadable)?;
-        if fields.iter().zip(COLUMNS).all(|(field, column)| field.eq_ignore_ascii_case(column)) {
-            continue;
-        }
-        if fields[1..].iter().any(|number| number.parse::<i64>().is_err()) {
-            return Err(unreadable());
-        }
+        let unreadable = || match header {
+            Some(_) => wrong("does not have a topic, a partition number and a whole offset in the columns of the header"),
+            None => wrong("is not in the format topic,partition,offset"),
+        };
+        let fields = header.as_ref().map_or_else(|| fields(line), |header| header.fields(line, lines.by_ref().map(|(_, line)| line)));
+        let (named, [topic, partition, offset]) = fields.ok_or_else(unreadable)?;
+        let (partition, offset) = integer(&partition).zip(integer(&offset)).ok_or_else(unreadable)?;
         // `t,0,1,000` would otherwise be read as a line of group t.
         if *has_groups.get_or_insert(named.is_some()) != named.is_some() {
             return Err(wrong("has a different number of fields than the previous lines"));
         }
-        if named.is_some_and(|named| named != group) {
-            continue;
+        match named.as_deref() {
+            Some("") => return Err(wrong("has an empty group")),
+            Some(other) if other != group => continue,
+            _ => {}
         }
-        let (tp, offset) = position(fields).ok_or_else(unreadable)?;
+        let (tp, offset) = position(&topic, partition, offset).ok_or_else(unreadable)?;
         if let Some(before) = positions.insert(tp.clone(), offset).filter(|before| *before != offset) {
             return Err(wrong(&format!("conflicts with an earlier line that sets {tp} to offset {before}")));
         }
@@ -44,8 +63,42 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
     Ok(positions)
 }
 
-/// Splits a line into the optional group and the [`COLUMNS`]. Splits from the right, because a group name may contain the separator.
-fn fields(line: &str) -> Option<(Option<String>, [String; 3])> {
+/// The layout that a header row describes.
+struct Header {
+    delimiter: u8,
+    width: usize,
+    group: Option<usize>,
+    columns: [usize; 3],
+}
+
+impl Header {
+    fn parse(line: &str) -> Option<Header> {
+        [b',', b';', b'\t', b'|'].into_iter().find_map(|delimiter| {
+            let normalize = |name: &str| name.to_ascii_lowercase().replace([' ', '"', '-', '_', '.'], "");
+            let names: Vec<String> = line.split(char::from(delimiter)).map(normalize).collect();
+            let [topic, partition, offset, group] =
+                COLUMNS.map(|known| known.iter().find_map(|known| names.iter().position(|name| name == known)));
+            Some(Header { delimiter, width: names.len(), group, columns: [topic?, partition?, offset?] })
+        })
+    }
+
+    /// Reads the row that starts with `line`. A quoted cell may continue on the `next` lines.
+    fn fields<'a>(&self, line: &str, mut next: impl Iterator<Item = &'a str>) -> Option<Fields> {
+        let (mut text, mut row) = (line.to_owned(), csv::ByteRecord::new());
+        while RowReader::new(text.as_bytes(), true, self.delimiter).read(&mut row).is_none() {
+            text = text + "\n" + next.next()?;
+        }
+        // An extra cell may be half of `1,000`. Empty ones are safe if the offset is the last column.
+        let width = if self.columns[2] + 1 == self.width { filled_width(&row) } else { row.len() };
+        let cell = |index| unquoted(&String::from_utf8_lossy(row.get(index).unwrap_or_default()));
+        (width <= self.width).then(|| (self.group.map(cell), self.columns.map(cell)))
+    }
+}
+
+/// Splits a line of a file without a header. Splits from the right, because a group name may contain the separator.
+fn fields(line: &str) -> Option<Fields> {
+    // Spreadsheets write trailing empty cells.
+    let line = line.trim_end_matches([',', ';', ' ', '\t']);
     let separator = line.chars().rfind(|sign| [',', ';'].contains(sign)).unwrap_or('\t');
     let mut fields = line.rsplitn(4, separator).map(unquoted);
     let (offset, partition, topic) = (fields.next()?, fields.next()?, fields.next()?);
@@ -58,9 +111,14 @@ fn unquoted(field: &str) -> String {
     field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).map_or_else(|| field.to_owned(), |inner| inner.replace("\"\"", "\""))
 }
 
-fn position([topic, partition, offset]: [String; 3]) -> Option<(TopicPartition, Offset)> {
-    let tp = TopicPartition { topic: TopicName::new(&topic).ok()?, partition: PartitionIndex::new(partition.parse().ok()?)? };
-    Some((tp, Offset::new(offset.parse().ok()?)?))
+/// Accepts `1200.0` and `1200.00`, but not `1.000`, where the point may separate thousands.
+fn integer(text: &str) -> Option<i64> {
+    text.strip_suffix(".0").or_else(|| text.strip_suffix(".00")).unwrap_or(text).parse().ok()
+}
+
+fn position(topic: &str, partition: i64, offset: i64) -> Option<(TopicPartition, Offset)> {
+    let tp = TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition.try_into().ok()?)? };
+    Some((tp, Offset::new(offset)?))
 }
 
 #[cfg(test)]
@@ -78,6 +136,10 @@ mod tests {
     fn files_of_klog_of_kafka_and_of_spreadsheets() {
         for text in [
             "t,3,7\n",
+            "app,topic,partition,offset\ng,t,3,7\nother,t,4,9",
+            "topic,offset,partition\nt,7,3",
+            "sep=,\n# saved on Monday\nt,3.0,7.00",
+            "Offsets, March\n\nNote;CURRENT-OFFSET;Group;Topic;Partition\n\"a;\nb\";7;g;t;3\n;9;other;t;3",
             "\"g\",\"t\",3,7",
             "\nt, 3, 7",
             "\"g\",\"t\",3,7\n\"other\",\"t\",3,9\n\"other\",\"u\",3,9",
@@ -100,7 +162,9 @@ mod tests {
             ("t,3,7\nt,4,\"1,000\"", "line 2: 't,4,\"1,000\"' is not"),
             ("t,3,7\nt,4,1,000", "line 2: 't,4,1,000' has a different number of fields"),
             ("t;3;1,2E+11", "line 1: 't;3;1,2E+11' is not"),
-            ("topic,offset,partition\nt,7,3", "line 1: 'topic,offset,partition' is not"),
+            ("t;3;1.000", "line 1: 't;3;1.000' is not"),
+            ("topic,partition,offset,note\nt,3,1,000,", "line 2: 't,3,1,000,' does not"),
+            ("group,topic,partition,offset\ng,t,3,7\n,t,4,7", "line 3: ',t,4,7' has an empty group"),
             ("t,3,7\nt,3,8", "line 2: 't,3,8' conflicts with an earlier line that sets t-3 to offset 7"),
         ] {
             assert!(check(text, "g").starts_with(message), "{text}: {}", check(text, "g"));

@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 use super::escape;
 use super::jsonl::{write_base64, write_number, write_string};
 use super::record::RecordView;
+use super::terminal::Rendering;
 use super::time::{format_time, to_timestamp};
 use crate::toolkit::{ToolError, ToolErrorKind};
 
@@ -17,6 +18,7 @@ pub struct OutputFormat {
     /// The text written for null.
     null: &'static [u8],
     zone: TimeZone,
+    rendering: Rendering,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -91,7 +93,12 @@ impl OutputFormat {
     /// Compiles a format. `null` is written in place of a null key, value or header value.
     pub fn parse(text: &str, null: &'static [u8]) -> Result<OutputFormat, ToolError> {
         let invalid = |what: String| ToolError::invalid(format!("{what} in format '{text}'")).hint(GRAMMAR);
-        Ok(OutputFormat { pieces: pieces(text).map_err(invalid)?, null, zone: TimeZone::system() })
+        Ok(OutputFormat { pieces: pieces(text).map_err(invalid)?, null, zone: TimeZone::system(), rendering: Rendering::Raw })
+    }
+
+    /// Sets how keys, values and headers are rendered. The format's own text is always written unchanged.
+    pub fn with_rendering(self, rendering: Rendering) -> OutputFormat {
+        OutputFormat { rendering, ..self }
     }
 
     /// Returns whether the format needs more than a delivery report provides: topic, partition, offset, timestamp and index.
@@ -127,7 +134,11 @@ impl OutputFormat {
         for piece in pieces {
             match piece {
                 Piece::Literal(bytes) => out.extend_from_slice(bytes),
-                Piece::Bytes(field, shape) => self.write_bytes(out, field.of(view), *shape),
+                Piece::Bytes(field, shape) => {
+                    let start = out.len();
+                    self.write_bytes(out, field.of(view), *shape);
+                    self.rendering.rewrite(out, start);
+                }
                 Piece::Number(field, shape) => shape.write(out, field.of(view)),
                 Piece::Date(None) => out.extend_from_slice(format_time(view.timestamp).as_bytes()),
                 Piece::Date(Some(format)) => self.write_date(out, view.timestamp, format),
@@ -174,9 +185,9 @@ impl OutputFormat {
             if 0 < at {
                 out.push(b',');
             }
-            out.extend_from_slice(header.name);
+            self.rendering.write(out, header.name);
             out.push(b'=');
-            out.extend_from_slice(header.value.unwrap_or(b"NULL"));
+            self.rendering.write(out, header.value.unwrap_or(b"NULL"));
         }
     }
 }

@@ -8,6 +8,12 @@ pub fn list_of(items: impl IntoIterator<Item = impl ToString>) -> String {
     if items.is_empty() { "-".to_owned() } else { items.join(",") }
 }
 
+/// Returns the start of some input, for a message.
+pub(super) fn excerpt(bytes: &[u8]) -> String {
+    const BYTES_MAX: usize = 200;
+    visible(&String::from_utf8_lossy(&bytes[..bytes.len().min(BYTES_MAX)])) + if bytes.len() > BYTES_MAX { "…" } else { "" }
+}
+
 /// Quotes an untrusted name as one shell argument of a suggested command.
 ///
 /// Backslashes are hex-escaped because shells treat them differently inside quotes. The space after `klog` is escaped so that the name is

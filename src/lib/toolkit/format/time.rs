@@ -10,6 +10,8 @@ use crate::types::WallMs;
 
 /// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in early 1970.
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
+/// The same years in epoch milliseconds.
+const MILLISECONDS_DIGITS: std::ops::RangeInclusive<usize> = 12..=13;
 /// The digits of a date such as `20261218`.
 const DATE_DIGITS: usize = 8;
 
@@ -22,6 +24,28 @@ pub fn now_ms() -> i64 {
 /// durations relative to `now_ms` such as `-1h`. Local times are rejected if `TZ` names an unknown zone.
 pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     parse_time_in(text, now_ms, unknown_zone().is_none().then(TimeZone::system).as_ref())
+}
+
+/// Parses an absolute time in a record's data: a date, or epoch seconds or milliseconds with an optional fraction.
+///
+/// Numbers of other lengths are rejected. They are probably microseconds, or a spreadsheet's day count.
+pub(super) fn parse_record_time(text: &str) -> Option<i64> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return parse_record_date(text).filter(|ms| *ms >= 0);
+    }
+    let number: i64 = whole.parse().ok()?;
+    let append_digit = |number, digit: u8| number * 10 + i64::from(digit - b'0');
+    match whole.len() {
+        digits if SECONDS_DIGITS.contains(&digits) => Some(fraction.bytes().chain(*b"000").take(3).fold(number, append_digit)),
+        digits => MILLISECONDS_DIGITS.contains(&digits).then_some(number),
+    }
+}
+
+/// Parses RFC 3339 or a local date with optional time.
+pub(super) fn parse_record_date(text: &str) -> Option<i64> {
+    static ZONE: LazyLock<Option<TimeZone>> = LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
+    text.starts_with(|first: char| first.is_ascii_digit()).then(|| parse_time_in(text, 0, ZONE.as_ref()))?
 }
 
 /// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the wrong records.

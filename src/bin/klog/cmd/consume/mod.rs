@@ -81,7 +81,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let leaderless = if plan.has_end() { BTreeSet::new() } else { tell_leaderless(&session, &topics, &options, talk) };
     // Up to here nothing was read, so a signal ended the process at once.
     let mut reading = Reading {
-        printer: Printer::new(&options),
+        printer: Printer::new(&options, talk.headers),
         merge: options.by_time.then(Merge::default),
         out: Handed::stdout(options.group.is_some())?,
         stop: Stop::install(talk)?,

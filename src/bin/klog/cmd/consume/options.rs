@@ -1,13 +1,17 @@
 //! What the flags of `klog consume` mean.
 
 use std::collections::BTreeSet;
+use std::io::IsTerminal;
 use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::toolkit::format::escape::unescape;
 use klog::toolkit::format::filter::RecordFilter;
+use klog::toolkit::format::jq::JqFilter;
+use klog::toolkit::format::jsonl::Embed;
 use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_range};
 use klog::toolkit::format::output::OutputFormat;
+use klog::toolkit::format::terminal::Rendering;
 use klog::toolkit::format::time::now_ms;
 
 use crate::exit::Failure;
@@ -26,6 +30,10 @@ pub struct Options {
     pub exit: bool,
     pub count: Option<u64>,
     pub look: Look,
+    pub rendering: Rendering,
+    /// Whether JSON values are nested in the envelope of `-J` and `--jq`.
+    pub embed: Embed,
+    pub jq: Option<JqFilter>,
     pub grep: Vec<RecordFilter>,
     pub timeout: Option<Duration>,
     /// The last so many of all partitions together.
@@ -48,7 +56,9 @@ pub enum Look {
     /// Through a format.
     Format(Box<OutputFormat>),
     /// As JSON lines.
-    Json { value_is_json: bool },
+    Json,
+    /// As CSV rows.
+    Csv,
 }
 
 impl Options {
@@ -64,10 +74,7 @@ impl Options {
             return Err(Failure::usage("no topic was given").hint("usage: klog consume TOPIC").into());
         }
         let group = text(matches, "group").map(str::to_owned);
-        let mut range = match text(matches, "offset") {
-            Some(given) => parse_range(given, now_ms())?,
-            None => OffsetRange { from: None, to: None },
-        };
+        let mut range = range(matches)?;
         if group.is_none() && range.from == Some(OffsetExpr::Stored) {
             return Err(Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP").into());
         }
@@ -102,6 +109,13 @@ impl Options {
             exit: matches.get_flag("exit"),
             count,
             look: look(matches, json)?,
+            rendering: rendering(),
+            embed: if text(matches, "value").map_or(matches.contains_id("jq"), |value| value == "json") {
+                Embed::Value
+            } else {
+                Embed::Nothing
+            },
+            jq: text(matches, "jq").map(JqFilter::parse).transpose()?,
             grep: texts(matches, "grep").into_iter().map(RecordFilter::parse).collect::<Result<_, _>>()?,
             timeout: duration(matches, "timeout")?,
             tail: tail(matches)?,
@@ -109,6 +123,27 @@ impl Options {
             control: matches.get_flag("control"),
             raw: matches.get_flag("raw"),
         })
+    }
+}
+
+/// Reads `-o`. kcat spells a time range as two flags: `-o s@START -o e@END`.
+fn range(matches: &ArgMatches) -> Result<OffsetRange, Failure> {
+    let (ends, starts): (Vec<&str>, Vec<&str>) = texts(matches, "offset").into_iter().partition(|text| text.starts_with("e@"));
+    let range = match (&starts[..], &ends[..]) {
+        ([], []) => return Ok(OffsetRange { from: None, to: None }),
+        ([start], []) => (*start).to_owned(),
+        ([] | [_], [end]) => format!("{}:{}", starts.concat(), &end[1..]),
+        _ => return Err(Failure::usage("the offset is given more than once").hint("write a range as -o FROM:TO")),
+    };
+    Ok(parse_range(range.strip_prefix('s').filter(|rest| rest.starts_with('@')).unwrap_or(&range), now_ms())?)
+}
+
+fn rendering() -> Rendering {
+    let variable = |name| std::env::var_os(name).unwrap_or_default();
+    match std::io::stdout().is_terminal() {
+        false => Rendering::Raw,
+        true if variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" => Rendering::Coloured,
+        true => Rendering::Escaped,
     }
 }
 
@@ -131,26 +166,30 @@ fn tail(matches: &ArgMatches) -> Result<Option<usize>, Failure> {
 
 fn look(matches: &ArgMatches, json: bool) -> Result<Look, Failure> {
     let null: &[u8] = if matches.get_flag("null") { b"NULL" } else { b"" };
-    let lines = json || matches.get_flag("json-lines");
-    let lines_by = if matches.get_flag("json-lines") { "-J" } else { "--json" };
-    if lines && text(matches, "format").is_some() {
-        return Err(Failure::usage(format!("cannot use -f with {lines_by}: both set the output format")));
+    let output = text(matches, "output");
+    let first = |flags: &[(&'static str, bool)]| flags.iter().find(|(_, is_given)| *is_given).map(|(flag, _)| *flag);
+    let json = first(&[("-J", matches.get_flag("json-lines")), ("--json", json), ("--output json", output == Some("json"))]);
+    let csv = (output == Some("csv")).then_some("--output csv");
+    let given = |id, flag| matches.contains_id(id).then_some(flag);
+    let (format, jq, key) = (given("format", "-f"), given("jq", "--jq"), given("key-delimiter", "-K"));
+    let not_json = csv.or((output == Some("text")).then_some("--output text"));
+    if let Some((flag, other)) = format.zip(json.or(csv).or(jq)).or(not_json.zip(json)).or(key.zip(jq)) {
+        return Err(Failure::usage(format!("cannot use {flag} with {other}: both set the output format")));
     }
-    for (flag, short) in [("key-delimiter", "-K"), ("delimiter", "-D")] {
-        if matches.contains_id(flag) && (lines || text(matches, "format").is_some()) {
-            let other = if lines { lines_by } else { "-f" };
-            return Err(Failure::usage(format!("cannot use {short} with {other}: {short} applies only to plain output")));
-        }
+    if let Some((flag, other)) = key.or(given("delimiter", "-D")).zip(json.or(csv).or(format)) {
+        return Err(Failure::usage(format!("cannot use {flag} with {other}: {flag} applies only to plain output")));
     }
-    let value_is_json = text(matches, "value") == Some("json");
-    if value_is_json && !lines {
+    if text(matches, "value") == Some("json") && json.or(jq).is_none() {
         return Err(Failure::usage("--value json requires JSON output").hint("add -J"));
     }
-    if lines {
-        return Ok(Look::Json { value_is_json });
+    if json.is_some() {
+        return Ok(Look::Json);
+    }
+    if csv.is_some() {
+        return Ok(Look::Csv);
     }
     if let Some(format) = text(matches, "format") {
-        return Ok(Look::Format(Box::new(OutputFormat::parse(format, null)?)));
+        return Ok(Look::Format(Box::new(OutputFormat::parse(format, null)?.with_rendering(rendering()))));
     }
     let key = text(matches, "key-delimiter").map(unescape).transpose()?;
     let end = text(matches, "delimiter").map(unescape).transpose()?.unwrap_or_else(|| b"\n".to_vec());

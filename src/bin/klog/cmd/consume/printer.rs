@@ -1,11 +1,13 @@
 //! Records become bytes.
 
 use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC, TimestampType};
-use klog::toolkit::format::filter::RecordFilter;
+use klog::toolkit::format::csv_output::CsvWriter;
 use klog::toolkit::format::internal::DecodedRecord;
+use klog::toolkit::format::jq::JqFilter;
 use klog::toolkit::format::jsonl::{self, Embed};
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::toolkit::format::terminal::Rendering;
 use klog::types::{Offset, TopicPartition};
 
 use super::options::{Look, Options};
@@ -13,10 +15,10 @@ use crate::exit::Failure;
 
 /// Writes records as the flags say.
 pub struct Printer<'a> {
-    look: &'a Look,
-    grep: &'a [RecordFilter],
-    /// What brokers keep for themselves is shown as it is stored.
-    raw: bool,
+    options: &'a Options,
+    /// Whether a record's contents decide if it is printed.
+    has_filter: bool,
+    csv: CsvWriter,
     /// Where a range of offsets begins. Reading begins before, in a partition that does not reach so far yet.
     first: u64,
     /// How many were written.
@@ -26,68 +28,111 @@ pub struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    pub fn new(options: &'a Options) -> Printer<'a> {
+    pub fn new(options: &'a Options, with_header: bool) -> Printer<'a> {
         let first = match (options.range.from, options.range.to, &options.group) {
             (Some(OffsetExpr::At(first)), Some(_), None) => first,
             _ => 0,
         };
-        Printer { look: &options.look, grep: &options.grep, raw: options.raw, first, printed: 0, refused: None }
+        let has_filter = !options.grep.is_empty() || options.jq.is_some();
+        Printer { options, has_filter, csv: CsvWriter::new(with_header), first, printed: 0, refused: None }
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
     #[inline]
     pub fn print(&mut self, out: &mut Vec<u8>, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        match self.look {
+        match &self.options.look {
             _ if record.offset.get().unsigned_abs() < self.first => false,
-            Look::Plain { key, end, null } if self.grep.is_empty() && !self.is_readable(from.tp(), record.batch.control) => {
-                plain(out, record.key, record.value, key.as_deref(), end, null);
+            Look::Plain { key, end, null } if !self.has_filter && !self.is_readable(from.tp(), record.batch.control) => {
+                plain(out, self.options.rendering, record.key, record.value, key.as_deref(), end, null);
                 self.printed += 1;
                 true
             }
-            Look::Plain { .. } | Look::Format(_) | Look::Json { .. } => self.see(from, record, |printer, row| printer.print_row(out, row)),
+            Look::Plain { .. } | Look::Format(_) | Look::Json | Look::Csv => {
+                self.see(from, record, |printer, row| printer.print_row(out, row))
+            }
         }
     }
 
     /// Whether no condition leaves the record out.
     pub fn keeps(&mut self, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        let fits = |printer: &mut Printer<'_>, row: &RecordView<'_>| printer.shown(row, |printer, row, _| printer.fits(row));
-        self.first <= record.offset.get().unsigned_abs() && (self.grep.is_empty() || self.see(from, record, fits))
+        // A record on which the expression fails is kept, so that printing it reports the error.
+        let fits = |printer: &mut Printer<'_>, row: &RecordView<'_>| {
+            printer.shown(row, |printer, row, readable| {
+                let is_dropped = |jq: &JqFilter| jq.run(row, printer.embed(readable)).is_ok_and(|results| results.is_empty());
+                printer.fits(row) && !printer.options.jq.as_ref().is_some_and(is_dropped)
+            })
+        };
+        self.first <= record.offset.get().unsigned_abs() && (!self.has_filter || self.see(from, record, fits))
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
     pub fn print_row(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>) -> bool {
         let written = self.shown(row, |printer, row, readable| printer.fits(row).then(|| printer.write(out, row, readable)));
         match written {
-            None => return false,
-            Some(Ok(())) => self.printed += 1,
+            None | Some(Ok(false)) => return false,
+            Some(Ok(true)) => self.printed += 1,
             Some(Err(failure)) => self.refused = Some(failure),
         }
         true
     }
 
     fn fits(&self, row: &RecordView<'_>) -> bool {
-        self.grep.iter().all(|grep| grep.matches(row))
+        self.options.grep.iter().all(|grep| grep.matches(row))
     }
 
-    fn write(&self, out: &mut Vec<u8>, row: &RecordView<'_>, readable: Option<&DecodedRecord>) -> Result<(), Failure> {
-        match (self.look, readable) {
-            (Look::Plain { end, .. }, Some(readable)) => {
-                out.extend_from_slice(readable.line().as_bytes());
-                out.extend_from_slice(end);
-            }
-            (Look::Plain { key, end, null }, None) => plain(out, row.key, row.value, key.as_deref(), end, null),
-            (Look::Format(format), _) => format.check_sizes(row).map(|()| format.write(out, row))?,
-            (Look::Json { .. }, Some(_)) => jsonl::write(out, row, Embed::Both),
-            (Look::Json { value_is_json: true }, None) => jsonl::write(out, row, Embed::Value),
-            (Look::Json { value_is_json: false }, None) => jsonl::write(out, row, Embed::Nothing),
+    fn embed(&self, readable: Option<&DecodedRecord>) -> Embed {
+        if readable.is_some() { Embed::Both } else { self.options.embed }
+    }
+
+    /// Returns false if `--jq` has no result for the record.
+    fn write(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>, readable: Option<&DecodedRecord>) -> Result<bool, Failure> {
+        let (start, rendering, embed) = (out.len(), self.options.rendering, self.embed(readable));
+        if let Some(jq) = &self.options.jq {
+            return self.write_results(out, row, jq, embed).inspect_err(|_| out.truncate(start));
         }
-        Ok(())
+        match (&self.options.look, readable) {
+            (Look::Plain { end, null, .. }, Some(readable)) => {
+                plain(out, rendering, None, Some(readable.line().as_bytes()), None, end, null)
+            }
+            (Look::Plain { key, end, null }, None) => plain(out, rendering, row.key, row.value, key.as_deref(), end, null),
+            (Look::Format(format), _) => format.check_sizes(row).map(|()| format.write(out, row))?,
+            (Look::Json, _) => {
+                jsonl::write(out, row, embed);
+                rendering.rewrite(out, start);
+            }
+            (Look::Csv, _) => self.csv.write_record(out, row),
+        }
+        Ok(true)
+    }
+
+    fn write_results(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>, jq: &JqFilter, embed: Embed) -> Result<bool, Failure> {
+        let failed = |reason| {
+            Failure::failed("jq_failed", format!("--jq failed at {}-{}, offset {}: {reason}", row.topic, row.partition, row.offset))
+        };
+        let results = jq.run(row, embed).map_err(|reason| failed(reason).hint("to skip such records, use --jq 'try (EXPR)'"))?;
+        for result in &results {
+            match &self.options.look {
+                Look::Csv => {
+                    let hint = "name the columns, as in --jq '.value | {id, total}'";
+                    self.csv.write_json(out, result.json()).map_err(|reason| failed(reason).hint(hint))?;
+                }
+                Look::Plain { end, .. } => {
+                    self.options.rendering.write(out, &result.text());
+                    out.extend_from_slice(end);
+                }
+                Look::Json | Look::Format(_) => {
+                    self.options.rendering.write(out, result.json());
+                    out.push(b'\n');
+                }
+            }
+        }
+        Ok(!results.is_empty())
     }
 
     /// Lends the record as it is shown: what brokers write for themselves is readable.
-    fn shown<T>(&self, row: &RecordView<'_>, see: impl FnOnce(&Printer<'_>, &RecordView<'_>, Option<&DecodedRecord>) -> T) -> T {
+    fn shown<T>(&mut self, row: &RecordView<'_>, see: impl FnOnce(&mut Self, &RecordView<'_>, Option<&DecodedRecord>) -> T) -> T {
         let row = RecordView { index: self.printed, ..*row };
-        let internal = !self.raw && (row.batch.control || is_internal(row.topic));
+        let internal = !self.options.raw && (row.batch.control || is_internal(row.topic));
         match if internal { DecodedRecord::of(&row) } else { None } {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
@@ -98,7 +143,7 @@ impl<'a> Printer<'a> {
     }
 
     fn is_readable(&self, tp: &TopicPartition, control: bool) -> bool {
-        !self.raw && (control || is_internal(tp.topic.as_str()))
+        !self.options.raw && (control || is_internal(tp.topic.as_str()))
     }
 
     fn see<T>(&mut self, from: &Fetched, record: &ConsumerRecord<'_>, see: impl FnOnce(&mut Self, &RecordView<'_>) -> T) -> T {
@@ -124,12 +169,20 @@ fn is_internal(topic: &str) -> bool {
 }
 
 #[inline]
-fn plain(out: &mut Vec<u8>, key: Option<&[u8]>, value: Option<&[u8]>, delimiter: Option<&[u8]>, end: &[u8], null: &[u8]) {
+fn plain(
+    out: &mut Vec<u8>,
+    rendering: Rendering,
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    delimiter: Option<&[u8]>,
+    end: &[u8],
+    null: &[u8],
+) {
     if let Some(delimiter) = delimiter {
-        out.extend_from_slice(key.unwrap_or(null));
+        rendering.write(out, key.unwrap_or(null));
         out.extend_from_slice(delimiter);
     }
-    out.extend_from_slice(value.unwrap_or(null));
+    rendering.write(out, value.unwrap_or(null));
     match end {
         // The usual newline: a push is cheaper than a copy of unknown length.
         [byte] => out.push(*byte),

@@ -1,10 +1,11 @@
 //! `klog produce`: bytes of stdin or of files become records, records become batches, outcomes are counted.
 //!
-//! `Source (reads, waits, hears signals) → Shape (divides) → Sink (adds what the flags say, hands to the client) → Outcome (counts)`
+//! `Source (reads, decodes) → RecordParser (frames, maps) → Sink (adds what the flags say, hands to the client) → Outcome (counts)`
 
 mod failed;
 mod onlooker;
 mod options;
+mod origins;
 mod outcome;
 mod sink;
 mod source;
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{Acks, Client, ClientError, Setback, Topics};
-use klog::toolkit::format::input::{Framing, InputError, ParseStep};
+use klog::toolkit::format::input::{Framing, InputError, ParseStep, RecordParser};
 use serde_json::json;
 
 use crate::exit::{self, FAILED, Failure, Silent};
@@ -28,6 +29,7 @@ use crate::session::{self, Own, Session};
 use failed::Came;
 use onlooker::Onlooker;
 use options::{Input, Options};
+use origins::LineRun;
 use outcome::Outcome;
 use sink::Sink;
 use source::{Filled, Source};
@@ -54,6 +56,8 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     if options.report.is_some() && target.client.producer.acks == Acks::None {
         return Err(Failure::usage("brokers do not return offsets with acks=0").hint("--report needs --acks 1 or all").into());
     }
+    options.warnings().for_each(|warning| talk.note(warning));
+    let acks = target.client.producer.acks;
     let session = Session::open_parallel(target)?;
     let onlooker = (options.tee.is_some() || options.report.is_some()).then(|| Onlooker::start(talk)).transpose()?;
     let outcome = Outcome::new(&options, onlooker.clone(), talk)?;
@@ -83,14 +87,14 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         done => done?,
     }
     if written.is_ok() || !talk.json {
-        sum_up(&outcome, fed.bytes, started.elapsed().as_secs_f64(), transactions, talk)?;
+        sum_up(&outcome, fed.bytes, started.elapsed().as_secs_f64(), transactions, acks, talk)?;
     }
     written?;
     if outcome.is_whole() && is_shown { Ok(()) } else { Err(Silent(FAILED).into()) }
 }
 
 /// Says what was stored, of so many bytes of input.
-fn sum_up(outcome: &Outcome, bytes_len: u64, seconds: f64, transactions: Option<u64>, talk: Talk) -> anyhow::Result<()> {
+fn sum_up(outcome: &Outcome, bytes_len: u64, seconds: f64, transactions: Option<u64>, acks: Acks, talk: Talk) -> anyhow::Result<()> {
     let (stored, failed, unsure) = (outcome.stored(), outcome.failed(), outcome.unsure());
     let rate = if 0.0 < seconds { stored as f64 / seconds } else { 0.0 };
     if talk.json {
@@ -108,10 +112,11 @@ fn sum_up(outcome: &Outcome, bytes_len: u64, seconds: f64, transactions: Option<
             Some(1) => ", committed".to_owned(),
             Some(transactions) => format!(", committed in {transactions} transactions"),
         };
+        let sent = if acks == Acks::None { " sent without acknowledgement" } else { "" };
         let some = |count: u64, fate: &str| if count == 0 { String::new() } else { format!(", {count} {fate}") };
         let lost = some(failed.saturating_sub(unsure), "not stored") + &some(unsure, "not acknowledged (may have been stored)");
         talk.note(format!(
-            "{}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
+            "{}{sent}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
             count_of(stored, "record"),
             size_of(bytes_len)
         ));
@@ -167,10 +172,14 @@ struct Fed {
     /// Some of the input could not be read.
     has_missed: bool,
     /// What was said of the bytes of one source is not said of the next.
-    told: BTreeSet<&'static str>,
+    told: BTreeSet<String>,
 }
 
 impl Fed {
+    fn warn_once(&mut self, warnings: impl IntoIterator<Item = impl AsRef<str>>, talk: Talk) {
+        warnings.into_iter().filter(|text| self.told.insert(text.as_ref().to_owned())).for_each(|text| talk.note(text));
+    }
+
     fn came(&self, went_well: bool) -> Came {
         match went_well && !(self.is_stopped || self.is_cut || self.has_missed) {
             true => Came::Through(self.records),
@@ -181,9 +190,10 @@ impl Fed {
 }
 
 fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &StopFd, fed: &mut Fed, talk: Talk) -> anyhow::Result<()> {
+    let is_text = options.shape.is_text();
     let files = match &options.input {
         Input::Stdin => {
-            let unread = feed(&options.shape, &mut Source::stdin(stop)?, sink, fed, talk)?;
+            let unread = feed(&options.shape, &mut Source::stdin(is_text, stop)?, sink, outcome, fed, talk)?;
             // Where there were records, the counts tell what became of them.
             return unread.map_or(Ok(()), |error| if 0 < fed.bytes { miss(error, options, outcome, fed) } else { Err(error) });
         }
@@ -191,9 +201,10 @@ fn feed_all(options: &Options, sink: &mut Sink<'_>, outcome: &Outcome, stop: &St
     };
     for (at, path) in files.iter().enumerate() {
         let name = || path.display().to_string();
-        let opened = if path.as_os_str() == "-" { Source::stdin(stop) } else { Source::file(path, stop) };
+        outcome.start_file(fed.records + 1, name());
+        let opened = if path.as_os_str() == "-" { Source::stdin(is_text, stop) } else { Source::file(path, is_text, stop) };
         let unread = match opened {
-            Ok(mut source) => feed(&options.shape, &mut source, sink, fed, talk).with_context(name)?,
+            Ok(mut source) => feed(&options.shape, &mut source, sink, outcome, fed, talk).with_context(name)?,
             Err(error) => Some(error.into()),
         };
         if let Some(error) = unread {
@@ -219,13 +230,25 @@ fn miss(error: anyhow::Error, options: &Options, outcome: &Outcome, fed: &mut Fe
 
 /// One source, to its end or to a signal. Bad records of a kind that has an end are told, and the next ones are read. Gives why the rest
 /// of this source cannot be read, where that is so; a failure means that nothing more can be stored.
-fn feed(shape: &Framing, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut Fed, talk: Talk) -> anyhow::Result<Option<anyhow::Error>> {
+fn feed(
+    shape: &Framing,
+    source: &mut Source<'_>,
+    sink: &mut Sink<'_>,
+    outcome: &Outcome,
+    fed: &mut Fed,
+    talk: Talk,
+) -> anyhow::Result<Option<anyhow::Error>> {
     let mut progress = talk.progress("produced", source.length(), Unit::Bytes);
     if source.is_typed() || sink.shows() && !output::is_out_of_sight() {
         progress.clear();
     }
     let bytes_max = input_bytes_max(sink.record_bytes_max());
     let mut read = 0;
+    let mut parser = RecordParser::new(shape);
+    let mut run = LineRun::starting_at(fed.records + 1);
+    if shape.is_text() {
+        outcome.start_run(run);
+    }
     loop {
         sink.catch_up(source.stop());
         let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
@@ -236,42 +259,51 @@ fn feed(shape: &Framing, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut
         let at_end = filled == Filled::End;
         let mut taken = 0;
         let bytes = source.bytes();
-        if read == 0 {
-            shape.encoding_warnings(bytes).filter(|text| fed.told.insert(text)).for_each(|text| talk.note(text));
-        }
+        fed.warn_once(shape.encoding_warning(bytes).filter(|_| read == 0), talk);
         loop {
-            match shape.step(&bytes[taken..], at_end) {
+            let rest = &bytes[taken..];
+            let line = parser.line(rest);
+            let mut next_number = || {
+                fed.records += 1;
+                if let Some(next) = line.and_then(|line| run.break_at(fed.records, line)) {
+                    run = next;
+                    outcome.start_run(run);
+                }
+                fed.records
+            };
+            match parser.step(rest, at_end) {
                 Ok(ParseStep::Record(_, consumed)) if source.is_cut_within(read + taken as u64, consumed) => {
-                    fed.records += 1;
                     let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", source::TYPED_BYTES_MAX);
-                    sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
+                    outcome.refuse_input(next_number(), &rest[..consumed], &reason);
                     taken += consumed;
                 }
                 Ok(ParseStep::Record(parsed, consumed)) => {
-                    fed.records += 1;
                     taken += consumed;
-                    sink.push(&parsed, fed.records, source.stop())?;
+                    sink.push(&parsed, next_number(), source.stop())?;
                 }
                 Ok(ParseStep::Skip(consumed)) => {
-                    fed.records += 1;
+                    next_number();
                     taken += consumed;
                 }
+                Ok(ParseStep::Padding(consumed)) => taken += consumed,
                 Ok(ParseStep::More) => break,
-                Err(InputError { reason, consumed }) => {
-                    fed.records += 1;
-                    let Some(consumed) = consumed else {
-                        fed.bytes += taken as u64;
-                        let message =
-                            format!("record {}: {reason}; stopped reading because the start of the next record is unknown", fed.records);
-                        return Ok(Some(Failure::failed("bad_input", message).into()));
-                    };
-                    sink.refuse_input(fed.records, &bytes[taken..taken + consumed], &reason);
+                Err(InputError { reason, consumed: Some(consumed) }) => {
+                    // A CSV row includes the line breaks before it.
+                    let start = rest[..consumed].iter().take_while(|byte| shape.is_text() && b"\r\n".contains(byte)).count();
+                    outcome.refuse_input(next_number(), &rest[start..consumed], &reason);
                     taken += consumed;
+                }
+                Err(InputError { reason, consumed: None }) => {
+                    let number = next_number();
+                    let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
+                    fed.bytes += taken as u64;
+                    fed.warn_once(parser.warnings(), talk);
+                    return Ok(Some(Failure::failed("bad_input", format!("{line}record {number}: {reason}; stopped reading")).into()));
                 }
             }
             if sink.is_paced() {
                 sink.check()?;
-                progress.set(read + taken as u64);
+                progress.set(source.position(read + taken as u64));
                 if sink.pace(source.stop())? {
                     fed.is_cut |= taken < bytes.len();
                     filled = if at_end { filled } else { Filled::Stopped };
@@ -286,13 +318,19 @@ fn feed(shape: &Framing, source: &mut Source<'_>, sink: &mut Sink<'_>, fed: &mut
         read += taken as u64;
         fed.bytes += taken as u64;
         source.consume(taken);
-        progress.set(read);
+        progress.set(source.position(read));
+        fed.warn_once(parser.warnings(), talk);
         match filled {
             Filled::More if bytes_max <= source.bytes().len() => {
                 fed.records += 1;
                 let failure = endless(fed.records, source.bytes().len(), sink.record_bytes_max());
                 return Ok(Some(
-                    if matches!(shape, Framing::Delimited(_)) { failure.hint("set the record delimiter with -D") } else { failure }.into(),
+                    if matches!(shape, Framing::Lines { .. } | Framing::Delimited(_)) {
+                        failure.hint("set the record delimiter with -D")
+                    } else {
+                        failure
+                    }
+                    .into(),
                 ));
             }
             Filled::More => {}

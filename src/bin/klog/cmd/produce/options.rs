@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::ArgMatches;
 use klog::client::ClientError;
 use klog::toolkit::format::escape::unescape;
-use klog::toolkit::format::input::{Delimited, Delimiter, Framing, InputFormat};
+use klog::toolkit::format::input::{Delimited, Delimiter, FieldMapping, Framing, InputFormat};
 use klog::toolkit::format::output::OutputFormat;
 use klog::toolkit::format::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::{PartitionIndex, TopicName, WallMs};
@@ -79,6 +79,14 @@ pub struct Create {
 }
 
 impl Options {
+    /// Returns warnings about flags that are valid but probably mistaken.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.headers.iter().filter(|(_, value)| value.is_none()).filter_map(|(name, _)| {
+            let (name, value) = str::from_utf8(name).ok()?.split_once(':')?;
+            Some(format!("-H '{name}:{value}' is a header name with a null value; did you mean -H '{name}={}'?", value.trim_start()))
+        })
+    }
+
     /// Reads the flags. `json`: stdout is for one object.
     pub fn read(matches: &ArgMatches, json: bool) -> anyhow::Result<Options> {
         let topic = match (text(matches, "topic"), text(matches, "to")) {
@@ -113,6 +121,9 @@ impl Options {
         let index = |number: i32| {
             PartitionIndex::new(number).ok_or_else(|| Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0")))
         };
+        if matches.contains_id("timestamp") && matches.contains_id("timestamp-field") {
+            return Err(Failure::usage("cannot use --timestamp with --timestamp-field: both set the timestamp").into());
+        }
         let rate: Option<u32> = number(matches, "rate")?;
         if rate == Some(0) {
             return Err(Failure::usage("--rate must be at least 1").into());
@@ -175,6 +186,7 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Framing, Failure> {
     let given = [
         ("-J", matches.get_flag("json-lines")),
         ("-f", matches.contains_id("format")),
+        ("--input", matches.contains_id("input")),
         ("--whole", whole),
         ("-K", matches.contains_id("key-delimiter")),
     ];
@@ -186,6 +198,18 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Framing, Failure> {
         && *flag != "-K"
     {
         return Err(Failure::usage(format!("cannot use -D with {flag}: -D applies only to delimited input")));
+    }
+    let fields = field_mapping(matches);
+    match text(matches, "input") {
+        Some("csv") => return Ok(Framing::Csv(fields)),
+        Some("tsv") => return Ok(Framing::Tsv(fields)),
+        Some(_) => return Ok(Framing::Json(fields)),
+        None if fields.paths().next().is_some() => {
+            return Err(
+                Failure::usage("--key-field, --timestamp-field and --header-field require --input").hint("add --input json, csv or tsv")
+            );
+        }
+        None => {}
     }
     if matches.get_flag("json-lines") {
         return Ok(Framing::JsonLines);
@@ -199,7 +223,20 @@ fn shape(matches: &ArgMatches, delimiter: &[u8]) -> Result<Framing, Failure> {
     let empty = || Failure::usage("the delimiter must not be empty");
     let key = text(matches, "key-delimiter").map(unescape).transpose()?;
     let key = key.map(|key| Delimiter::new(&key).ok_or_else(empty)).transpose()?;
+    if !matches.contains_id("delimiter") {
+        return Ok(Framing::Lines { key });
+    }
     Ok(Framing::Delimited(Delimited { record: Delimiter::new(delimiter).ok_or_else(empty)?, key }))
+}
+
+fn field_mapping(matches: &ArgMatches) -> FieldMapping {
+    let headers =
+        texts(matches, "header-field").into_iter().map(|text| text.split_once('=').unwrap_or((text.trim_start_matches('.'), text)));
+    FieldMapping {
+        key: text(matches, "key-field").map(str::to_owned),
+        timestamp: text(matches, "timestamp-field").map(str::to_owned),
+        headers: headers.map(|(name, path)| (name.to_owned(), path.to_owned())).collect(),
+    }
 }
 
 fn input(matches: &ArgMatches) -> Result<Input, Failure> {

@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::failed::{Came, FailedFile};
 use super::onlooker::Onlooker;
 use super::options::Options;
+use super::origins::{LineRun, Origins};
 use crate::exit::{self, Failure};
 use crate::output::Talk;
 
@@ -41,6 +42,7 @@ struct State {
     unsure: u64,
     told: u64,
     file: Option<FailedFile>,
+    origins: Origins,
     /// The lines of `--report`, and where they go.
     report: Option<(OutputFormat, Onlooker)>,
     /// With `--json`, the first failures: they are part of the object.
@@ -82,6 +84,7 @@ impl Outcome {
             failed: 0,
             unsure: 0,
             told: 0,
+            origins: Origins::default(),
             file: options.failed.as_deref().map(open).transpose()?,
             report: options.report.clone().zip(onlooker),
             errors: Vec::new(),
@@ -94,6 +97,16 @@ impl Outcome {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Registers the file that records come from, starting with this record number.
+    pub fn start_file(&self, number: u64, name: String) {
+        self.state().origins.add_file(number, name);
+    }
+
+    /// Registers the lines of the next records.
+    pub fn start_run(&self, run: LineRun) {
+        self.state().origins.add_run(run);
     }
 
     /// Hears of some records that travelled together.
@@ -123,7 +136,7 @@ impl Outcome {
                 let count = delivery.records_count();
                 let first = first.or_else(|| delivery.tags().next().map(number_of)).unwrap_or_default();
                 let others = if count < 2 { String::new() } else { format!(" and {} more", count - 1) };
-                let message = format!("record {first}{others}: {}", failure.message);
+                let message = format!("{}{others}: {}", state.origins.describe(first), failure.message);
                 state.file.iter_mut().for_each(FailedFile::flush);
                 state.tell(self.talk, Failure { message, ..failure }, count);
             }
@@ -146,7 +159,7 @@ impl Outcome {
     pub fn refuse(&self, number: u64, topic: Option<&str>, record: &NewRecord<'_>, reason: &str, hint: Option<&str>) {
         let mut state = self.state();
         state.keep(number, topic, record, reason);
-        let failure = Failure::failed("not_stored", format!("record {number}: {reason}"));
+        let failure = Failure::failed("not_stored", format!("{}: {reason}", state.origins.describe(number)));
         state.tell(self.talk, Failure { hint: hint.map(str::to_owned), ..failure }, 1);
     }
 
@@ -177,11 +190,12 @@ impl Outcome {
 
     /// Input that could not be read as a record: it is kept as it was.
     pub fn refuse_input(&self, number: u64, input: &[u8], reason: &str) {
-        let mut state = self.state();
+        let state = &mut *self.state();
+        let (file, line) = (state.origins.file(number), state.origins.line(number).unwrap_or(number));
         state.line.clear();
-        jsonl::write_unparsed(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), number, reason);
+        jsonl::write_unparsed(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), file, line, reason);
         state.keep_line();
-        state.tell(self.talk, Failure::failed("bad_input", format!("record {number}: {reason}")), 1);
+        state.tell(self.talk, Failure::failed("bad_input", format!("{}: {reason}", state.origins.describe(number))), 1);
     }
 
     /// How many were stored.
@@ -265,7 +279,7 @@ impl State {
             headers: record.headers.iter().map(|header| (bytes(header.key), header.value.map(bytes))).collect(),
         };
         self.line.clear();
-        jsonl::write_failed(&mut self.line, &parsed, number, reason);
+        jsonl::write_failed(&mut self.line, &parsed, self.origins.file(number), self.origins.line(number).unwrap_or(number), reason);
         self.keep_line();
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Deliveries, ErrorCode, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
+use klog::client::{Acks, ClientError, Deliveries, ErrorCode, Header, NewRecord, Producer, PushError, Setback, TopicWriter};
 use klog::toolkit::format::output::OutputFormat;
 use klog::toolkit::format::record::InputRecord;
 use klog::toolkit::format::time::now_ms;
@@ -242,11 +242,6 @@ impl<'a> Sink<'a> {
         self.session.client.config().producer.request_bytes_max
     }
 
-    /// Input that is no record.
-    pub fn refuse_input(&mut self, number: u64, input: &[u8], reason: &str) {
-        self.outcome.refuse_input(number, input, reason);
-    }
-
     /// Fails where the transaction cannot be committed any more: reading on would be in vain.
     pub fn check(&self) -> anyhow::Result<()> {
         if self.options.txn.is_some() && 0 < self.outcome.failed() {
@@ -366,6 +361,14 @@ impl<'a> Sink<'a> {
     pub fn close(mut self) -> anyhow::Result<()> {
         self.writers.tell_grown();
         self.let_out();
+        if self.session.client.config().producer.acks == Acks::None {
+            self.session.wait(self.producer.flush())?;
+            for broker in self.session.wait(self.producer.disconnected_brokers()) {
+                self.talk.warn(format!(
+                    "broker {broker} closed the connection, so records may have been lost; use --acks 1 or all to see errors"
+                ));
+            }
+        }
         Ok(self.session.wait(self.producer.close())?)
     }
 }

@@ -6,8 +6,10 @@ use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::Path;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use klog::toolkit::format::input::InputDecoder;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 
@@ -16,14 +18,15 @@ use crate::process::signals::{Ready, StopFd};
 
 /// How much is read at once. A record may be longer: the buffer grows to hold it.
 const CHUNK_BYTES: usize = 1 << 20;
-/// For so long a long record is read on before its end is looked for again.
+/// Reading a long record continues for this long per buffered chunk, or until the input pauses this long, before it is parsed again.
 const READ_ON_FOR: Duration = Duration::from_millis(100);
 /// So much of a line a terminal keeps that lets it be edited (termios(3)); the rest it drops without a word.
 pub const TYPED_BYTES_MAX: usize = 4095;
 
 /// A file or stdin.
 pub struct Source<'a> {
-    file: File,
+    file: Rc<File>,
+    decoder: InputDecoder<'a>,
     /// Whether reading may wait, as for a pipe or a terminal.
     waits: bool,
     is_stdin: bool,
@@ -51,34 +54,52 @@ pub enum Filled {
     Stopped,
 }
 
+/// Fails with `WouldBlock` instead of waiting. `O_NONBLOCK` is not an option, because other processes may share stdin.
+struct PolledFile<'a> {
+    file: Rc<File>,
+    waits: bool,
+    stop: &'a StopFd,
+}
+
+impl Read for PolledFile<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.waits && self.stop.wait_for(Some(self.file.as_fd()), Some(0))? != Ready::Input {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        (&*self.file).read(buffer)
+    }
+}
+
 impl<'a> Source<'a> {
-    /// Standard input.
-    pub fn stdin(stop: &'a StopFd) -> io::Result<Source<'a>> {
+    /// Standard input. Text is decompressed and transcoded if necessary.
+    pub fn stdin(is_text: bool, stop: &'a StopFd) -> io::Result<Source<'a>> {
         if io::stdin().is_terminal() {
             // Someone who only wanted to see what happens should know why nothing does.
             let _ = std::io::Write::write_all(&mut io::stderr(), b"klog: enter one record per line; press Ctrl-D to finish\n");
         }
-        Ok(Source { is_stdin: true, ..Source::of(File::from(io::stdin().as_fd().try_clone_to_owned()?), stop) })
+        Ok(Source { is_stdin: true, ..Source::of(File::from(io::stdin().as_fd().try_clone_to_owned()?), is_text, stop) })
     }
 
     /// A file.
-    pub fn file(path: &Path, stop: &'a StopFd) -> io::Result<Source<'a>> {
+    pub fn file(path: &Path, is_text: bool, stop: &'a StopFd) -> io::Result<Source<'a>> {
         if !path.metadata()?.file_type().is_fifo() {
-            return Ok(Source::of(File::open(path)?, stop));
+            return Ok(Source::of(File::open(path)?, is_text, stop));
         }
         // A named pipe would not open before it has a writer, whatever signal comes.
         let file = File::options().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path)?;
         fcntl(&file, FcntlArg::F_SETFL(OFlag::empty()))?;
-        Ok(Source::of(file, stop))
+        Ok(Source::of(file, is_text, stop))
     }
 
-    fn of(file: File, stop: &'a StopFd) -> Source<'a> {
+    fn of(file: File, is_text: bool, stop: &'a StopFd) -> Source<'a> {
         let regular = file.metadata().ok().filter(|metadata| metadata.is_file());
         let length = regular.as_ref().map(|metadata| metadata.len());
+        let (is_typed, waits, file) = (file.is_terminal(), regular.is_none(), Rc::new(file));
         Source {
-            is_typed: file.is_terminal(),
+            decoder: InputDecoder::new(Box::new(PolledFile { file: Rc::clone(&file), waits, stop }), is_text && !is_typed),
+            is_typed,
             file,
-            waits: regular.is_none(),
+            waits,
             is_stdin: false,
             read_len: 0,
             cuts: BTreeSet::new(),
@@ -105,6 +126,11 @@ impl<'a> Source<'a> {
         self.length
     }
 
+    /// Converts a count of consumed bytes to a position that is comparable with [`Source::length`].
+    pub fn position(&self, consumed: u64) -> u64 {
+        if self.decoder.is_transforming() { (&*self.file).stream_position().unwrap_or(consumed) } else { consumed }
+    }
+
     /// Where signals are heard.
     pub fn stop(&self) -> &'a StopFd {
         self.stop
@@ -125,10 +151,11 @@ impl<'a> Source<'a> {
     /// somebody follows, which only a signal ends: it has more where something lies ready.
     pub fn has_more(&self) -> bool {
         match self.length {
+            _ if self.decoder.is_transforming() => true,
             // It may have grown, or shrunk, since.
             Some(before) => {
                 let length = self.file.metadata().map_or(before, |metadata| metadata.len());
-                (&self.file).stream_position().map_or(true, |position| position < length)
+                (&*self.file).stream_position().map_or(true, |position| position < length)
             }
             None => !self.is_stdin || rustix::io::ioctl_fionread(&self.file).is_ok_and(|bytes| 0 < bytes),
         }
@@ -141,13 +168,17 @@ impl<'a> Source<'a> {
         let is_long = CHUNK_BYTES <= self.to;
         let mut filled = self.fill_once(wait_ms, idle)?;
         // A record's end is looked for from its beginning, and a pipe gives 64 KiB at a time: looks after each read would take quadratic time.
-        let Some(began) = (is_long && self.waits).then(Instant::now) else { return Ok(filled) };
+        let Some(began) = is_long.then(Instant::now) else { return Ok(filled) };
         while filled == Filled::More
             && self.to < self.buffer.len()
-            && let Some(left) = READ_ON_FOR.checked_sub(began.elapsed())
-            && self.stop.wait_for(Some(self.file.as_fd()), u64::try_from(left.as_millis()).ok())? == Ready::Input
+            && let Some(left) = (READ_ON_FOR * (self.to / CHUNK_BYTES) as u32).checked_sub(began.elapsed())
         {
-            filled = self.read()?;
+            match self.read()? {
+                Some(next) => filled = next,
+                None if self.stop.wait_for(Some(self.file.as_fd()), u64::try_from(left.min(READ_ON_FOR).as_millis()).ok())?
+                    == Ready::Input => {}
+                None => break,
+            }
         }
         Ok(filled)
     }
@@ -156,28 +187,24 @@ impl<'a> Source<'a> {
         if self.stop.asked() {
             return Ok(Filled::Stopped);
         }
-        if self.waits && self.stop.wait_for(Some(self.file.as_fd()), Some(0))? == Ready::Nothing {
-            idle();
-            while self.stop.wait_for(Some(self.file.as_fd()), wait_ms)? == Ready::Nothing {
-                if wait_ms.is_some() {
-                    return Ok(Filled::More);
-                }
-            }
-            if self.stop.asked() {
-                return Ok(Filled::Stopped);
-            }
+        if let Some(filled) = self.read()? {
+            return Ok(filled);
         }
-        self.read()
+        idle();
+        self.stop.wait_for(Some(self.file.as_fd()), wait_ms)?;
+        if self.stop.asked() { Ok(Filled::Stopped) } else { Ok(self.read()?.unwrap_or(Filled::More)) }
     }
 
-    fn read(&mut self) -> io::Result<Filled> {
+    /// Returns `None` if no input is ready.
+    fn read(&mut self) -> io::Result<Option<Filled>> {
         loop {
-            match self.file.read(&mut self.buffer[self.to..]) {
+            match self.decoder.read(&mut self.buffer[self.to..]) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 // ^C ends whoever writes into the pipe, too, maybe in the middle of a record.
-                Ok(0) if self.waits && self.stop.asked() => return Ok(Filled::Stopped),
+                Ok(0) | Err(_) if self.waits && self.stop.asked() => return Ok(Some(Filled::Stopped)),
                 // Nobody has typed ^D there, and the shell's SIGHUP is still to come.
-                Ok(0) if self.is_typed && is_abandoned(&self.file) => return Ok(Filled::Stopped),
-                Ok(0) => return Ok(Filled::End),
+                Ok(0) if self.is_typed && is_abandoned(&self.file) => return Ok(Some(Filled::Stopped)),
+                Ok(0) => return Ok(Some(Filled::End)),
                 Ok(count) => {
                     let read = &self.buffer[self.to..self.to + count];
                     let is_edited = || tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON));
@@ -186,10 +213,10 @@ impl<'a> Source<'a> {
                         self.cuts.insert(self.read_len - 1);
                     }
                     self.to += count;
-                    return Ok(Filled::More);
+                    return Ok(Some(Filled::More));
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted && !self.stop.asked() => {}
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(Filled::Stopped),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(Some(Filled::Stopped)),
                 Err(error) => return Err(error),
             }
         }

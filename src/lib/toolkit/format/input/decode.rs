@@ -1,0 +1,203 @@
+//! Decompresses and transcodes an input stream, as indicated by its first bytes.
+
+use std::io::{self, Cursor, ErrorKind, Read};
+
+use flate2::read::MultiGzDecoder;
+
+type Reader<'a> = Box<dyn Read + 'a>;
+
+#[derive(Clone, Copy)]
+enum Encoding {
+    Gzip,
+    Zstd,
+    Utf8,
+    Utf16(fn([u8; 2]) -> u16),
+    Unsupported(&'static str),
+}
+
+/// Magic numbers and byte order marks. The first match wins.
+const SIGNATURES: &[(&[u8], Encoding)] = &[
+    (b"\x1f\x8b\x08", Encoding::Gzip),
+    (b"\x28\xb5\x2f\xfd", Encoding::Zstd),
+    // A skippable frame, which pzstd writes first.
+    (b"\x50\x2a\x4d\x18", Encoding::Zstd),
+    (b"\xef\xbb\xbf", Encoding::Utf8),
+    (b"\xff\xfe\0\0", Encoding::Unsupported("UTF-32; convert it with 'iconv -f UTF-32 -t UTF-8'")),
+    (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
+    (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
+    (b"\xfd7zXZ\0", Encoding::Unsupported("compressed with xz; pipe it through 'xz -dc'")),
+    (b"BZh91AY&SY", Encoding::Unsupported("compressed with bzip2; pipe it through 'bzip2 -dc'")),
+    (b"\x04\x22\x4d\x18", Encoding::Unsupported("compressed with lz4; pipe it through 'lz4 -dc'")),
+    (b"PK\x03\x04", Encoding::Unsupported("a ZIP archive or a spreadsheet; extract it, or save it as CSV")),
+];
+
+/// Allows for two layers of compression and a text encoding.
+const LAYERS_MAX: usize = 3;
+
+/// Removes gzip or zstd compression and a byte order mark, and converts UTF-16 to UTF-8. Other input passes through unchanged.
+///
+/// The inner reader may fail with [`ErrorKind::WouldBlock`] at any point. The read can then be retried.
+pub struct InputDecoder<'a> {
+    reader: Reader<'a>,
+    /// The bytes read so far from a layer whose encoding is still unknown.
+    prefix: Vec<u8>,
+    layers_left: usize,
+    is_transforming: bool,
+}
+
+impl<'a> InputDecoder<'a> {
+    /// Wraps a reader. Without `detect`, all input passes through.
+    pub fn new(reader: Box<dyn Read + 'a>, detect: bool) -> InputDecoder<'a> {
+        InputDecoder { reader, prefix: Vec::new(), layers_left: if detect { LAYERS_MAX } else { 0 }, is_transforming: false }
+    }
+
+    /// Returns whether the input is decompressed or transcoded. If so, the decoder reads ahead.
+    pub fn is_transforming(&self) -> bool {
+        self.is_transforming
+    }
+
+    fn detect_layer(&mut self, scratch: &mut [u8]) -> io::Result<()> {
+        while SIGNATURES.iter().any(|(magic, _)| magic.len() > self.prefix.len() && magic.starts_with(&self.prefix)) {
+            match self.reader.read(scratch)? {
+                0 => break,
+                count => self.prefix.extend_from_slice(&scratch[..count]),
+            }
+        }
+        let (magic, encoding) =
+            SIGNATURES.iter().copied().find(|(magic, _)| self.prefix.starts_with(magic)).unwrap_or((b"", Encoding::Utf8));
+        if matches!(encoding, Encoding::Gzip | Encoding::Zstd) {
+            self.layers_left -= 1;
+        } else {
+            self.layers_left = 0;
+            self.prefix.drain(..magic.len());
+        }
+        self.is_transforming |= !matches!(encoding, Encoding::Utf8);
+        let rest = std::mem::replace(&mut self.reader, Box::new(io::empty()));
+        let reader: Reader<'a> = Box::new(Cursor::new(std::mem::take(&mut self.prefix)).chain(rest));
+        self.reader = match encoding {
+            Encoding::Gzip => Box::new(MultiGzDecoder::new(reader)),
+            Encoding::Zstd => Box::new(zstd::Decoder::new(reader)?),
+            Encoding::Utf8 => reader,
+            Encoding::Utf16(unit) => Box::new(Utf16Reader { reader, unit, undecoded: Vec::new(), decoded: Cursor::default() }),
+            Encoding::Unsupported(what) => return Err(io::Error::new(ErrorKind::InvalidData, format!("it is {what}"))),
+        };
+        Ok(())
+    }
+}
+
+impl Read for InputDecoder<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut read = || {
+            while self.layers_left > 0 && !buffer.is_empty() {
+                self.detect_layer(buffer)?;
+            }
+            self.reader.read(buffer)
+        };
+        read().map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => io::Error::new(ErrorKind::UnexpectedEof, "the compressed data is truncated"),
+            _ => error,
+        })
+    }
+}
+
+/// Converts UTF-16 to UTF-8. Malformed input is an error, not a replacement character.
+struct Utf16Reader<'a> {
+    reader: Reader<'a>,
+    unit: fn([u8; 2]) -> u16,
+    undecoded: Vec<u8>,
+    decoded: Cursor<String>,
+}
+
+impl Read for Utf16Reader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        const SURROGATE_PAIR_BYTES: usize = 4;
+        loop {
+            let count = self.decoded.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            let is_malformed = self.undecoded.len() >= SURROGATE_PAIR_BYTES;
+            match if is_malformed { 0 } else { self.reader.read(buffer)? } {
+                0 if self.undecoded.is_empty() => return Ok(0),
+                0 => {
+                    let message = r"it starts with a UTF-16 byte order mark but is not valid UTF-16; -D '\n' reads binary lines";
+                    return Err(io::Error::new(ErrorKind::InvalidData, message));
+                }
+                count => self.undecoded.extend_from_slice(&buffer[..count]),
+            }
+            let text: String =
+                char::decode_utf16(self.undecoded.as_chunks().0.iter().copied().map(self.unit)).map_while(Result::ok).collect();
+            self.undecoded.drain(..text.encode_utf16().count() * 2);
+            self.decoded = Cursor::new(text);
+        }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// Alternates between one byte and `WouldBlock`.
+    struct SlowPipe<'a>(&'a [u8], bool);
+
+    impl Read for SlowPipe<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            self.1 = !self.1;
+            if self.1 { Err(ErrorKind::WouldBlock.into()) } else { self.0.read(&mut buffer[..1]) }
+        }
+    }
+
+    fn decode(input: &[u8]) -> Result<Vec<u8>, String> {
+        let readers: [Reader<'_>; 2] = [Box::new(input), Box::new(SlowPipe(input, false))];
+        let [fast, slow] = readers.map(|reader| {
+            let (mut decoder, mut out) = (InputDecoder::new(reader, true), Vec::new());
+            loop {
+                match decoder.read_to_end(&mut out) {
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                    result => return result.map(|_| out).map_err(|error| error.to_string()),
+                }
+            }
+        });
+        assert_eq!(fast, slow);
+        fast
+    }
+
+    fn compressed(bytes: &[u8]) -> [Vec<u8>; 2] {
+        let mut gzip = Vec::new();
+        flate2::read::GzEncoder::new(bytes, flate2::Compression::fast()).read_to_end(&mut gzip).unwrap();
+        [gzip, zstd::encode_all(bytes, 1).unwrap()]
+    }
+
+    #[test]
+    fn every_encoding_in_every_compression() {
+        let text = "a:ä\n🪵\n";
+        let marked = format!("\u{feff}{text}");
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for encoded in [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            for input in compressed(&encoded).into_iter().chain([encoded]) {
+                assert_eq!(decode(&input), Ok(text.into()));
+            }
+        }
+    }
+
+    #[test]
+    fn partial_signatures_pass_through() {
+        for input in [&b""[..], b"P", b"PK\n", b"(", b"\x1f\x8b", b"\xef\xbb\n", b"\xff"] {
+            assert_eq!(decode(input), Ok(input.into()));
+        }
+    }
+
+    #[test]
+    fn concatenated_and_damaged_streams() {
+        for input in compressed(b"a\n") {
+            assert_eq!(decode(&input.repeat(2)), Ok("a\na\n".into()));
+            for len in 4..input.len() {
+                assert!(decode(&input[..len]).unwrap_err().contains("truncated"), "{len}");
+            }
+        }
+        for input in [&b"\xff\xfea\0b"[..], b"\xff\xfe\0\xd8a\0b\0"] {
+            assert!(decode(input).unwrap_err().contains("not valid UTF-16"));
+        }
+    }
+}

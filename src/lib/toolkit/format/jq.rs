@@ -1,0 +1,101 @@
+//! Filters and projects records with a jq expression.
+
+use std::fmt;
+
+use jaq_core::data::JustLut;
+use jaq_core::load::{self, Arena, File, Loader};
+use jaq_core::{Compiler, Ctx, Filter, Vars};
+use jaq_json::Val;
+
+use super::jsonl::{self, Embed};
+use super::record::RecordView;
+use crate::toolkit::ToolError;
+
+/// Limits the memory for the results of one record, which stops expressions such as `repeat(.)`.
+const RESULTS_BYTES_MAX: usize = 256 << 20;
+
+/// A compiled jq expression. Its input is the record's [`jsonl`] envelope.
+///
+/// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow the stack.
+pub struct JqFilter(Filter<JustLut<Val>>);
+
+/// One output of an expression.
+#[derive(Debug)]
+pub struct JqResult(Vec<u8>);
+
+impl JqFilter {
+    /// Compiles an expression.
+    pub fn parse(code: &str) -> Result<JqFilter, ToolError> {
+        let invalid = |reason: Option<String>| {
+            ToolError::invalid(format!("invalid jq expression '{code}': {}", reason.unwrap_or_default()))
+                .hint("example: select(.value.total > 10) | {key, total: .value.total}")
+        };
+        let arena = Arena::default();
+        let modules = Loader::new(jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs()))
+            .load(&arena, File { code, path: () })
+            .map_err(|errors| invalid(errors.first().and_then(|(_, error)| syntax_error(error))))?;
+        let compiler = Compiler::default().with_funs(jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs()));
+        compiler.compile(modules).map(JqFilter).map_err(|errors| {
+            let undefined = errors.iter().flat_map(|(_, undefined)| undefined).next();
+            let error = invalid(undefined.map(|(name, kind)| format!("undefined {} '{name}'", kind.as_str())));
+            if matches!(undefined, Some(("@csv" | "@tsv", _))) {
+                error.hint("return an array or an object, and add --output csv")
+            } else {
+                error
+            }
+        })
+    }
+
+    /// Returns the results for a record, or the message of a run-time error. No results means that the record is filtered out.
+    pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
+        let parse = |embed| {
+            let mut envelope = Vec::with_capacity(256 + record.value.map_or(0, <[u8]>::len));
+            jsonl::write(&mut envelope, record, embed);
+            jaq_json::read::parse_single(&envelope)
+        };
+        // jaq rejects unpaired surrogates, so such a value stays a string.
+        let input = parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?;
+        let context = Ctx::<JustLut<Val>>::new(&self.0.lut, Vars::new([]));
+        let (mut results, mut bytes_len) = (Vec::new(), 0);
+        for result in self.0.id.run((context, input)) {
+            let value = result.map_err(|exception| match exception.get_err() {
+                Ok(error) => super::text::excerpt(error.to_string().as_bytes()),
+                Err(_) => "the expression called halt".to_owned(),
+            })?;
+            let json = value.to_string().into_bytes();
+            bytes_len += json.capacity() + size_of::<JqResult>();
+            if bytes_len > RESULTS_BYTES_MAX {
+                return Err(format!("the results exceed {} MiB", RESULTS_BYTES_MAX >> 20));
+            }
+            results.push(JqResult(json));
+        }
+        Ok(results)
+    }
+}
+
+impl fmt::Debug for JqFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JqFilter").finish_non_exhaustive()
+    }
+}
+
+impl JqResult {
+    /// Returns the result as compact JSON.
+    pub fn json(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Returns a string without quotes and any other result as JSON, like `jq -r`.
+    pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
+        super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())
+    }
+}
+
+fn syntax_error(error: &load::Error<&str>) -> Option<String> {
+    let (expected, found) = match error {
+        load::Error::Io(_) => return Some("modules are not supported".to_owned()),
+        load::Error::Lex(errors) => errors.first().map(|(expected, found)| (expected.as_str(), *found))?,
+        load::Error::Parse(errors) => errors.first().map(|(expected, found)| (expected.as_str(), *found))?,
+    };
+    Some(if found.is_empty() { format!("expected {expected} at the end") } else { format!("expected {expected} at '{found}'") })
+}

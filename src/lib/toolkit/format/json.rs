@@ -1,0 +1,296 @@
+//! Validates and navigates JSON text (RFC 8259) in place, without building a tree.
+//!
+//! Unlike `serde_json`, the scanner never allocates, and it accepts strings that are not UTF-8, which kcat writes.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::de::{Deserializer, Visitor};
+
+/// The maximum nesting of arrays and objects.
+const DEPTH_MAX: usize = 512;
+
+/// Why the input does not start with a JSON value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum SyntaxError {
+    #[error("unexpected end of input")]
+    Incomplete,
+    #[error("expected {0}")]
+    Expected(&'static str),
+    #[error("nested deeper than {DEPTH_MAX} levels")]
+    TooDeep,
+}
+
+/// A cursor over JSON text.
+pub(super) struct Scanner<'a> {
+    input: &'a [u8],
+    /// The position after the last value, or of the error.
+    pub at: usize,
+    /// Whether there was whitespace between tokens.
+    pub has_whitespace: bool,
+}
+
+impl<'a> Scanner<'a> {
+    pub fn new(input: &'a [u8]) -> Scanner<'a> {
+        Scanner { input, at: 0, has_whitespace: false }
+    }
+
+    /// Returns the text of the next value. A number at the end of the input counts as complete.
+    pub fn value(&mut self) -> Result<&'a [u8], SyntaxError> {
+        self.next_token()?;
+        let start = self.at;
+        self.skip_value(0)?;
+        Ok(&self.input[start..self.at])
+    }
+
+    fn peek(&self) -> Result<u8, SyntaxError> {
+        self.input.get(self.at).copied().ok_or(SyntaxError::Incomplete)
+    }
+
+    /// Skips whitespace and returns the next byte without consuming it.
+    fn next_token(&mut self) -> Result<u8, SyntaxError> {
+        while self.accept(is_whitespace) {
+            self.has_whitespace = true;
+        }
+        self.peek()
+    }
+
+    fn accept(&mut self, wanted: impl Fn(u8) -> bool) -> bool {
+        let found = self.peek().is_ok_and(wanted);
+        if found {
+            self.at += 1;
+        }
+        found
+    }
+
+    fn require(&mut self, what: &'static str, wanted: impl Fn(u8) -> bool) -> Result<(), SyntaxError> {
+        self.peek()?;
+        if self.accept(wanted) { Ok(()) } else { Err(SyntaxError::Expected(what)) }
+    }
+
+    fn skip_value(&mut self, depth: usize) -> Result<(), SyntaxError> {
+        match self.next_token()? {
+            b'"' => self.skip_string(),
+            b'-' | b'0'..=b'9' => self.skip_number(),
+            b'{' | b'[' if depth == DEPTH_MAX => Err(SyntaxError::TooDeep),
+            b'{' => self.skip_container(b'}', depth + 1),
+            b'[' => self.skip_container(b']', depth + 1),
+            b't' => self.skip_literal("true"),
+            b'f' => self.skip_literal("false"),
+            b'N' | b'I' | b'/' => Err(SyntaxError::Expected("a value (JSON has no NaN, Infinity or comments)")),
+            _ => self.skip_literal("null"),
+        }
+    }
+
+    fn skip_container(&mut self, close: u8, depth: usize) -> Result<(), SyntaxError> {
+        self.at += 1;
+        let mut is_first = true;
+        while self.next_token()? != close {
+            if !std::mem::take(&mut is_first) {
+                self.require("a comma or a closing bracket", |byte| byte == b',')?;
+            }
+            if close == b'}' {
+                self.next_token()?;
+                self.skip_string()?;
+                self.next_token()?;
+                self.require("a colon", |byte| byte == b':')?;
+            }
+            self.skip_value(depth)?;
+        }
+        self.at += 1;
+        Ok(())
+    }
+
+    fn skip_string(&mut self) -> Result<(), SyntaxError> {
+        self.require("a name in double quotes", |byte| byte == b'"')?;
+        loop {
+            self.at += unescaped_len(&self.input[self.at..]);
+            if !self.accept(|byte| byte == b'\\') {
+                return self.require("a closing quote", |byte| byte == b'"');
+            }
+            if self.accept(|byte| byte == b'u') {
+                (0..4).try_for_each(|_| self.require("a hex digit", |byte| byte.is_ascii_hexdigit()))?;
+            } else {
+                self.require("an escape sequence", |byte| b"\"\\/bfnrt".contains(&byte))?;
+            }
+        }
+    }
+
+    fn skip_number(&mut self) -> Result<(), SyntaxError> {
+        self.accept(|byte| byte == b'-');
+        if !self.accept(|byte| byte == b'0') {
+            self.skip_digits()?;
+        }
+        if self.accept(|byte| byte == b'.') {
+            self.skip_digits()?;
+        }
+        if self.accept(|byte| matches!(byte, b'e' | b'E')) {
+            self.accept(|byte| matches!(byte, b'+' | b'-'));
+            self.skip_digits()?;
+        }
+        Ok(())
+    }
+
+    fn skip_digits(&mut self) -> Result<(), SyntaxError> {
+        self.require("a digit", |byte| byte.is_ascii_digit())?;
+        while self.accept(|byte| byte.is_ascii_digit()) {}
+        Ok(())
+    }
+
+    fn skip_literal(&mut self, literal: &str) -> Result<(), SyntaxError> {
+        literal.bytes().try_for_each(|expected| self.require("a value", |byte| byte == expected))
+    }
+}
+
+pub(super) fn is_whitespace(byte: u8) -> bool {
+    matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
+}
+
+/// Returns the number of bytes before the first quote, backslash or control character. Tests eight bytes at a time (SWAR).
+#[inline]
+pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
+    let splat = |byte| u64::from_le_bytes([byte; 8]);
+    // Sets the top bit of each byte below `limit`. A borrow can add false matches, but only after a true one.
+    let below = |word: u64, limit| word.wrapping_sub(splat(limit)) & !word & splat(0x80);
+    let (words, rest) = bytes.as_chunks();
+    for (index, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
+        let found = below(word, b' ') | below(word ^ splat(b'"'), 1) | below(word ^ splat(b'\\'), 1);
+        if found != 0 {
+            return index * 8 + found.trailing_zeros() as usize / 8;
+        }
+    }
+    words.len() * 8 + rest.iter().take_while(|byte| !matches!(byte, ..b' ' | b'"' | b'\\')).count()
+}
+
+/// Returns whether `bytes` is exactly one JSON value in UTF-8.
+pub(super) fn is_valid(bytes: &[u8]) -> bool {
+    let mut scanner = Scanner::new(bytes);
+    scanner.value().is_ok() && scanner.next_token().is_err() && str::from_utf8(bytes).is_ok()
+}
+
+/// Splits valid JSON into scalars and single punctuation or whitespace bytes.
+pub(super) fn tokens(mut json: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let len = match json.first()? {
+            b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n' => Scanner::new(json).value().ok()?.len(),
+            _ => 1,
+        };
+        json.split_off(..len)
+    })
+}
+
+/// Appends valid JSON without whitespace. Numbers, escapes and key order stay as written.
+pub(super) fn write_compact(out: &mut Vec<u8>, json: &[u8]) {
+    for token in tokens(json) {
+        match token {
+            [byte] if is_whitespace(*byte) => {}
+            [byte] => out.push(*byte),
+            _ => out.extend_from_slice(token),
+        }
+    }
+}
+
+/// Returns the elements of a valid array, or the alternating names and values of a valid object.
+pub(super) fn children(json: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut scanner = Scanner::new(json);
+    std::iter::from_fn(move || {
+        scanner.next_token().ok()?;
+        scanner.accept(|byte| matches!(byte, b'{' | b'[' | b',' | b':')).then(|| scanner.value().ok())?
+    })
+}
+
+/// Returns the decoded names and the raw values of a valid object. A name with an unpaired surrogate stays as written.
+pub(super) fn members(json: &[u8]) -> impl Iterator<Item = (Cow<'_, [u8]>, &[u8])> {
+    let mut children = children(json);
+    std::iter::from_fn(move || {
+        let name = children.next()?;
+        Some((content(name).ok().flatten().unwrap_or(Cow::Borrowed(name)), children.next()?))
+    })
+}
+
+/// Looks up a path such as `items.0.id` in valid JSON. A name may itself contain dots. The first match wins.
+pub(super) fn find<'a>(json: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    let descend = |value, rest: &str| if rest.is_empty() { Some(value) } else { find(value, rest.strip_prefix('.')?) };
+    match json.first()? {
+        b'{' => members(json)
+            .filter(|(name, _)| path.as_bytes().starts_with(name))
+            .find_map(|(name, value)| descend(value, path.get(name.len()..)?)),
+        b'[' => {
+            let (index, rest) = path.split_at(path.find('.').unwrap_or(path.len()));
+            descend(children(json).nth(index.parse().ok()?)?, rest)
+        }
+        _ => None,
+    }
+}
+
+/// Decodes a valid value. A string gives its content, null gives `None`, and any other value gives its JSON text.
+pub(super) fn content(json: &[u8]) -> Result<Option<Cow<'_, [u8]>>, &'static str> {
+    let unescaped = match json {
+        b"null" => return Ok(None),
+        [b'"', inner @ .., b'"'] if unescaped_len(inner) == inner.len() => return Ok(Some(Cow::Borrowed(inner))),
+        [b'"', ..] => match str::from_utf8(json) {
+            Ok(text) => serde_json::from_str(text).map(String::into_bytes),
+            Err(_) => serde_json::Deserializer::from_slice(json).deserialize_bytes(BytesVisitor),
+        },
+        _ => return Ok(Some(Cow::Borrowed(json))),
+    };
+    unescaped.map(|bytes| Some(Cow::Owned(bytes))).map_err(|_| "the string has an unpaired surrogate escape")
+}
+
+struct BytesVisitor;
+
+impl Visitor<'_> for BytesVisitor {
+    type Value = Vec<u8>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
+        Ok(bytes.to_vec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+    use serde_json::value::RawValue;
+
+    use super::*;
+
+    const SAMPLE: &str = r#"{"a": [0, -1.50e+3, true, false, null, {}], "a.b": {"\u0063": "a longer é string \" \\"}, "d": []}"#;
+
+    #[test]
+    fn agrees_with_serde_json_on_every_single_byte_change() {
+        for at in 0..SAMPLE.len() {
+            assert_eq!(Scanner::new(&SAMPLE.as_bytes()[..at]).value(), Err(SyntaxError::Incomplete));
+            for byte in (0..=u8::MAX).map(Some).chain([None]) {
+                let mut text = SAMPLE.as_bytes().to_vec();
+                text.splice(at..=at, byte);
+                assert_eq!(is_valid(&text), serde_json::from_slice::<&RawValue>(&text).is_ok(), "{}", text.escape_ascii());
+                if let Ok(value) = serde_json::from_slice::<Value>(&text) {
+                    let mut compact = Vec::new();
+                    write_compact(&mut compact, &text);
+                    assert_eq!(serde_json::from_slice(&compact).ok(), Some(value));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn nesting_is_limited() {
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        assert!(is_valid(nested(DEPTH_MAX).as_bytes()));
+        assert_eq!(Scanner::new(nested(DEPTH_MAX + 1).as_bytes()).value(), Err(SyntaxError::TooDeep));
+    }
+
+    #[test]
+    fn paths() {
+        for (path, expected) in [("a.1", "-1.50e+3"), ("d", "[]"), ("a.b.c", r#""a longer é string \" \\""#)] {
+            assert_eq!(find(SAMPLE.as_bytes(), path), Some(expected.as_bytes()), "{path}");
+        }
+        for path in ["", "a.", "a.6", "a.0.x", "dd", "c"] {
+            assert_eq!(find(SAMPLE.as_bytes(), path), None, "{path}");
+        }
+    }
+}
