@@ -15,7 +15,7 @@ enum Encoding {
     Unsupported(&'static str),
 }
 
-/// Magic numbers and byte order marks. The first match wins.
+/// Magic numbers and byte order marks, where `?` is any byte. The first match wins.
 const SIGNATURES: &[(&[u8], Encoding)] = &[
     (b"\x1f\x8b\x08", Encoding::Gzip),
     (b"\x28\xb5\x2f\xfd", Encoding::Zstd),
@@ -26,10 +26,14 @@ const SIGNATURES: &[(&[u8], Encoding)] = &[
     (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
     (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
     (b"\xfd7zXZ\0", Encoding::Unsupported("compressed with xz; pipe it through 'xz -dc'")),
-    (b"BZh91AY&SY", Encoding::Unsupported("compressed with bzip2; pipe it through 'bzip2 -dc'")),
+    (b"BZh?1AY&SY", Encoding::Unsupported("compressed with bzip2; pipe it through 'bzip2 -dc'")),
     (b"\x04\x22\x4d\x18", Encoding::Unsupported("compressed with lz4; pipe it through 'lz4 -dc'")),
     (b"PK\x03\x04", Encoding::Unsupported("a ZIP archive or a spreadsheet; extract it, or save it as CSV")),
 ];
+
+/// The size of the first read from each layer.
+const PREFIX_BYTES: usize = 1 << 20;
+const TAR_MAGIC_AT: usize = 257;
 
 /// Allows for two layers of compression and a text encoding.
 const LAYERS_MAX: usize = 3;
@@ -56,15 +60,24 @@ impl<'a> InputDecoder<'a> {
         self.is_transforming
     }
 
-    fn detect_layer(&mut self, scratch: &mut [u8]) -> io::Result<()> {
-        while SIGNATURES.iter().any(|(magic, _)| magic.len() > self.prefix.len() && magic.starts_with(&self.prefix)) {
-            match self.reader.read(scratch)? {
+    fn detect_layer(&mut self) -> io::Result<()> {
+        let mut scratch = vec![0; PREFIX_BYTES];
+        let agrees = |magic: &[u8], prefix: &[u8]| magic.iter().zip(prefix).all(|(expected, byte)| expected == byte || *expected == b'?');
+        while SIGNATURES.iter().any(|(magic, _)| magic.len() > self.prefix.len() && agrees(magic, &self.prefix)) {
+            match self.reader.read(&mut scratch)? {
                 0 => break,
                 count => self.prefix.extend_from_slice(&scratch[..count]),
             }
         }
-        let (magic, encoding) =
-            SIGNATURES.iter().copied().find(|(magic, _)| self.prefix.starts_with(magic)).unwrap_or((b"", Encoding::Utf8));
+        let (magic, encoding) = SIGNATURES
+            .iter()
+            .copied()
+            .find(|(magic, _)| magic.len() <= self.prefix.len() && agrees(magic, &self.prefix))
+            .unwrap_or((b"", Encoding::Utf8));
+        // tar writes whole blocks, so its header arrives in one read.
+        if matches!(self.prefix.get(TAR_MAGIC_AT..TAR_MAGIC_AT + 8), Some(b"ustar\x0000" | b"ustar  \0")) {
+            return Err(io::Error::new(ErrorKind::InvalidData, "it is a tar archive; extract it with 'tar -xOf FILE'"));
+        }
         if matches!(encoding, Encoding::Gzip | Encoding::Zstd) {
             self.layers_left -= 1;
         } else {
@@ -88,8 +101,8 @@ impl<'a> InputDecoder<'a> {
 impl Read for InputDecoder<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut read = || {
-            while self.layers_left > 0 && !buffer.is_empty() {
-                self.detect_layer(buffer)?;
+            while self.layers_left > 0 {
+                self.detect_layer()?;
             }
             self.reader.read(buffer)
         };
@@ -178,6 +191,14 @@ mod tests {
             for input in compressed(&encoded).into_iter().chain([encoded]) {
                 assert_eq!(decode(&input), Ok(text.into()));
             }
+        }
+    }
+
+    #[test]
+    fn archives_are_rejected() {
+        assert!(decode(b"BZh11AY&SY").unwrap_err().contains("bzip2"));
+        for input in compressed(&[&[0; TAR_MAGIC_AT][..], b"ustar  \0"].concat()) {
+            assert!(io::read_to_string(InputDecoder::new(Box::new(&input[..]), true)).unwrap_err().to_string().contains("tar archive"));
         }
     }
 

@@ -4,7 +4,10 @@ use memchr::{memchr, memchr_iter, memrchr};
 
 use super::InputError;
 use crate::config::text::BYTE_ORDER_MARK;
-use crate::toolkit::format::json::{Scanner, SyntaxError, is_whitespace};
+use crate::toolkit::format::json::{Scanner, SyntaxError, is_valid, is_whitespace};
+
+/// How far to look for a second line after an array.
+const LOOKAHEAD_BYTES: usize = 1 << 20;
 
 /// What the input starts with. Each length is a number of bytes consumed.
 pub(super) enum Frame<'a> {
@@ -41,8 +44,9 @@ impl DocumentSplitter {
             None => Ok(Frame::More),
             Some(b'\n') => Ok(Frame::BlankLine(indent + 1)),
             Some(b'[') if *self == Self::Start => {
-                *self = Self::BeforeElement;
-                Ok(Frame::Padding(indent + 1))
+                let Some(is_line) = is_one_of_several_lines(&input[indent..], at_end) else { return Ok(Frame::More) };
+                *self = if is_line { Self::Sequence } else { Self::BeforeElement };
+                if is_line { document(input, at_end, line) } else { Ok(Frame::Padding(indent + 1)) }
             }
             Some(_) => {
                 let frame = document(input, at_end, line)?;
@@ -80,6 +84,16 @@ impl DocumentSplitter {
     }
 }
 
+/// Returns whether an array starts JSON lines such as `[1,"a"]`, or `None` if more input is needed. An array of objects never does.
+fn is_one_of_several_lines(input: &[u8], at_end: bool) -> Option<bool> {
+    let start = &input[..input.len().min(LOOKAHEAD_BYTES)];
+    match memchr(b'\n', start).map(|at| start.split_at(at)) {
+        _ if matches!(start[1..].trim_ascii_start().first(), Some(b'{' | b']')) => Some(false),
+        Some((line, rest)) if !rest.trim_ascii_start().is_empty() => Some(is_valid(line)),
+        _ => (at_end || start.len() == LOOKAHEAD_BYTES).then_some(false),
+    }
+}
+
 /// Reads a top-level document. It must be followed by the end of the line or by another object.
 fn document(input: &[u8], at_end: bool, line: u64) -> Result<Frame<'_>, InputError> {
     let mut scanner = Scanner::new(input);
@@ -110,7 +124,7 @@ fn document(input: &[u8], at_end: bool, line: u64) -> Result<Frame<'_>, InputErr
 /// Finds where to resume after a syntax error. If the document spans lines, that is the next object that is not indented further.
 fn malformed_len(input: &[u8], error_at: usize) -> Option<usize> {
     let line_len = memchr(b'\n', input)? + 1;
-    if error_at < line_len {
+    if error_at < line_len && !matches!(input[..line_len].trim_ascii_end().last(), Some(b'[' | b'{' | b',')) {
         return Some(line_len);
     }
     let indent_max = blanks_len(input);

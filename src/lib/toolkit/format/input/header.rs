@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use csv::ByteRecord;
 
-use super::table::{RowReader, filled_width, without_mark};
+use super::table::{RowReader, filled_width, padding_len, without_mark};
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 
 /// The number of non-blank rows that detection examines.
@@ -29,8 +29,9 @@ impl Header {
             [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => ("sep=,".len(), std::slice::from_ref(delimiter)),
             _ => (0, delimiters),
         };
-        let samples = delimiters.iter().map(|delimiter| Sample::read(&input[start..], at_end, *delimiter));
-        let Some(sample) = samples.min_by_key(|sample| Reverse(sample.score())).filter(|sample| at_end || sample.is_conclusive()) else {
+        let samples: Vec<Sample> = delimiters.iter().map(|delimiter| Sample::read(&input[start..], at_end, *delimiter)).collect();
+        let Some(sample) = samples.iter().min_by_key(|sample| Reverse(sample.score())).filter(|sample| at_end || sample.is_conclusive())
+        else {
             return Ok(None);
         };
         let index = sample.header_index();
@@ -41,6 +42,8 @@ impl Header {
         let shown = excerpt(names.join(", ").as_bytes());
         if index > 0 {
             warnings.add(&format!("skipped {index} title {} above the header '{shown}'", if index == 1 { "row" } else { "rows" }));
+        } else if samples.iter().any(|other| other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())) {
+            warnings.add(&format!("the first row, '{shown}', is used as the header; if it is a title, add a blank line below it"));
         } else if has_number(row) {
             warnings.add(&format!("the first row, '{shown}', is used as the header; if it is data, add a row of column names"));
         } else if names.len() == 1 && shown.contains([',', ';']) {
@@ -77,34 +80,33 @@ struct Sample {
     rows: Vec<ByteRecord>,
     /// The position after each row.
     ends: Vec<usize>,
+    /// The indexes of the rows that follow a blank row.
+    gaps: Vec<usize>,
     has_unclosed_quote: bool,
 }
 
 impl Sample {
     fn read(input: &[u8], at_end: bool, delimiter: u8) -> Sample {
         let (mut reader, mut row) = (RowReader::new(input, at_end, delimiter), ByteRecord::new());
-        let (mut rows, mut ends) = (Vec::new(), Vec::new());
+        let (mut rows, mut ends, mut gaps) = (Vec::new(), Vec::<usize>::new(), Vec::new());
         while rows.len() < SAMPLE_ROWS && reader.read(&mut row).is_some() {
+            let line_breaks = ends.last().map(|end| &input[end - 1..]).map(|rest| &rest[..padding_len(rest)]);
+            if filled_width(&row) == 0 || line_breaks.is_some_and(|breaks| breaks.len() > 1 && breaks != b"\r\n") {
+                gaps.push(rows.len());
+            }
             if filled_width(&row) > 0 {
                 rows.push(row.clone());
                 ends.push(reader.position());
             }
         }
-        Sample { delimiter, has_unclosed_quote: rows.len() < SAMPLE_ROWS && !row.is_empty(), rows, ends }
+        Sample { delimiter, has_unclosed_quote: rows.len() < SAMPLE_ROWS && !row.is_empty(), rows, ends, gaps }
     }
 
-    /// A slow stream need not fill the sample if it starts with a full row, and the next rows are as wide.
+    /// A slow stream need not fill the sample if no row is wider than the first.
     fn is_conclusive(&self) -> bool {
-        match &self.rows[..] {
-            [first, _, ..]
-                if filled_width(first) > 1
-                    && !first[0].starts_with(b"# ")
-                    && self.rows.iter().all(|row| row.len() == filled_width(first)) =>
-            {
-                true
-            }
-            rows => rows.len() == SAMPLE_ROWS,
-        }
+        let [first, _, ..] = &self.rows[..] else { return false };
+        let fits = |row: &ByteRecord| row.len() == first.len() && filled_width(row) <= filled_width(first);
+        self.rows.len() == SAMPLE_ROWS || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
     }
 
     /// Ranks delimiters by the number of rows as wide as the header, then by that width.
@@ -116,19 +118,30 @@ impl Sample {
         }
     }
 
-    /// The header is the first row that is not narrower than the median row. The rows above it are titles or comments.
-    fn header_index(&self) -> usize {
+    /// Returns the first row that is not narrower than the median row, if a table follows it.
+    fn table_start(&self) -> Option<usize> {
         let mut widths: Vec<usize> = self.rows.iter().map(filled_width).filter(|width| *width > 1).collect();
         widths.sort_unstable();
-        let Some(&median) = widths.get(widths.len() / 2) else { return 0 };
-        let is_header = |index: &usize| {
-            let below = &self.rows[index + 1..];
-            !has_number(&self.rows[*index]) && below.iter().filter(|row| row.len() > 1).count() * 2 > below.len()
-        };
-        let is_comment = |row: &ByteRecord| row[0].starts_with(b"# ") && filled_width(row) != median;
-        let first_of_width = |width| self.rows.iter().position(|row| filled_width(row) >= width && !is_comment(row));
-        first_of_width(median).filter(is_header).or_else(|| first_of_width(2).filter(is_header)).unwrap_or(0)
+        let median = *widths.get(widths.len() / 2)?;
+        let index = self.rows.iter().position(|row| filled_width(row) == median || (filled_width(row) > median && !is_comment(row)))?;
+        let below = &self.rows[index + 1..];
+        (below.iter().filter(|row| row.len() > 1).count() * 2 > below.len()).then_some(index)
     }
+
+    /// Rows are skipped as titles only with evidence besides their width. Otherwise a header that lacks a column would lose data.
+    fn header_index(&self) -> usize {
+        let Some(index @ 1..) = self.table_start() else { return 0 };
+        let (title, header) = (&self.rows[index - 1], &self.rows[index]);
+        let is_one_cell = filled_width(title) == 1;
+        let is_set_apart = self.gaps.contains(&index) || (is_one_cell && title.len() == header.len());
+        let has_title =
+            if has_number(header) { is_set_apart && is_one_cell } else { is_set_apart || self.rows.get(index + 1).is_some_and(has_number) };
+        if has_title || is_comment(title) { index } else { 0 }
+    }
+}
+
+fn is_comment(row: &ByteRecord) -> bool {
+    row[0].starts_with(b"# ")
 }
 
 fn has_number(row: &ByteRecord) -> bool {

@@ -229,6 +229,8 @@ mod tests {
             let input = layout.replace('A', "{\n \"z\": 1.50,\n \"a\": [1e400, \" \"]\n}").replace('B', "{}");
             check(&json, &input, &[r#"{"z":1.50,"a":[1e400," "]}"#, "{}"]);
         }
+        check(&json, "[1, 2]\n[3]\n", &["[1,2]", "[3]"]);
+        check(&json, "[1, 2]\n", &["1", "2"]);
         check(&json, "12\n\"a\"\n[1, 2]\n34", &["12", "\"a\"", "[1,2]", "34"]);
     }
 
@@ -238,6 +240,7 @@ mod tests {
         check(&json, "{\"a\":\n{}\n{}\n", &["! invalid JSON: the document is incomplete", "{}", "{}"]);
         check(&json, "2024-01-01 started\n{}", &["! invalid JSON: expected the end of the line at column 5", "{}"]);
         check(&json, "{}\n{\n \"a\": [x,\n  {}\n ]\n}\n{}", &["{}", "! invalid JSON: expected a value at line 3 column 8", "{}"]);
+        check(&json, "{ a: [\n  {} ]\n}\n{}", &["! invalid JSON: expected a name in double quotes at column 3", "{}"]);
         check(&json, "[12,34", &["12", "! invalid JSON array: unexpected end of input"]);
         check(&json, "[007]", &["! invalid JSON array: expected the end of the number"]);
     }
@@ -267,6 +270,21 @@ mod tests {
         check(&csv, "a,b\n1,\"x\n2,y\n", &["! a quote is not closed before the end of the input"]);
         check(&csv, "a,b\n1,\"x\n2,\"y\"\n", &["! text follows a closing quote; quote the whole cell and double the quotes inside it"]);
         check(&csv, "a,b\n1,2,3\n4\n", &["! expected 2 cells as in the header, found 3", "! expected 2 cells as in the header, found 1"]);
+    }
+
+    #[test]
+    fn a_title_needs_evidence() {
+        let csv = Framing::Csv(FieldMapping::default());
+        check(&csv, "name,city\r\nann,rome,admin\r\nbob,oslo,user\r\n", &["! expected 2 cells as in the header, found 3"; 2]);
+        check(&csv, "url\nx;b\ny;d\n", &[r#"{"url":"x;b"}"#, r#"{"url":"y;d"}"#]);
+        check(&csv, "People\r\n\r\nname,city\r\nann,rome\r\n", &[r#"{"name":"ann","city":"rome"}"#]);
+        check(&csv, "Sales,\ncountry,2024\nde,1\n", &[r#"{"country":"de","2024":"1"}"#]);
+        assert_eq!(RecordParser::new(&csv).step(b"a,b,\n1,2,\n", false), Ok(ParseStep::Padding(5)));
+    }
+
+    #[test]
+    fn tsv_need_not_use_quoting() {
+        check(&Framing::Tsv(FieldMapping::default()), "a\tb\r\n1\t\"Al\" sings\r\n", &[r#"{"a":"1","b":"\"Al\" sings"}"#]);
     }
 
     #[test]

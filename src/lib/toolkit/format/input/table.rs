@@ -3,7 +3,7 @@
 use std::io::{self, Cursor, Read};
 
 use csv::ByteRecord;
-use memchr::{memchr, memchr_iter};
+use memchr::{memchr, memchr_iter, memchr2};
 
 use super::header::Header;
 use super::{FieldMapping, InputError, ParseStep, Warnings};
@@ -45,7 +45,7 @@ impl TableParser {
                 len => Ok(ParseStep::Padding(len)),
             };
         };
-        let width = filled_width(&self.row);
+        let mut width = filled_width(&self.row);
         if width == 0 {
             return Ok(ParseStep::Padding(consumed));
         }
@@ -54,8 +54,20 @@ impl TableParser {
             return Ok(ParseStep::Padding(consumed));
         }
         let invalid = |reason| InputError { reason, consumed: Some(consumed) };
-        if !has_valid_quotes(&input[padding_len(input).min(consumed)..consumed], &self.row) {
-            return Err(invalid("text follows a closing quote; quote the whole cell and double the quotes inside it".to_owned()));
+        let text = &input[padding_len(input).min(consumed)..consumed];
+        let text = text.strip_suffix(b"\n").or_else(|| text.strip_suffix(b"\r")).unwrap_or(text);
+        // Databases and awk write TSV without quoting, so a quote may be data.
+        let is_tsv = self.header.delimiter == b'\t';
+        let spans_lines = |text: &[u8]| memchr2(b'\n', b'\r', text).is_some();
+        if !has_valid_quotes(text, &self.row) {
+            if !is_tsv || spans_lines(text) {
+                return Err(invalid("text follows a closing quote; quote the whole cell and double the quotes inside it".to_owned()));
+            }
+            self.row.clear();
+            self.row.extend(text.split(|byte| *byte == b'\t'));
+            width = filled_width(&self.row);
+        } else if is_tsv && spans_lines(text) && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t')) {
+            warnings.add("a quoted cell contains a line break and a tab; if the file does not use quoting, rows were joined");
         }
         if !(width..=self.row.len()).contains(&self.prefixes.len()) {
             return Err(invalid(format!("expected {} cells as in the header, found {}", self.prefixes.len(), self.row.len())));
