@@ -438,6 +438,13 @@ fn refuse(error: &clap::Error, command_name: &str) -> anyhow::Result<()> {
         return Err(Silent(crate::exit::USAGE).into());
     }
     let (message, hint) = told(&error.render().to_string(), command_name);
+    let hint = match (command_name, error.kind()) {
+        ("klog produce", clap::error::ErrorKind::UnknownArgument) if !message.contains("'-") => "to read a file, use -l FILE".to_owned(),
+        ("klog topic config", clap::error::ErrorKind::InvalidSubcommand) => {
+            format!("to show configs, use 'klog topic config get TOPIC'; {hint}")
+        }
+        _ => hint,
+    };
     Err(Failure::usage(message).hint(hint).into())
 }
 

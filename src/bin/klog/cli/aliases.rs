@@ -112,6 +112,7 @@ const CONSUME: &[Rule] = &[
     ),
     ("--key-deserializer --value-deserializer -s", Hint(r"print binary data with -f '%k{hex} %v{hex}\n'")),
     ("--skip-message-on-error", Hint("omit it; with --jq, write 'try (EXPR)'")),
+    ("--since", Hint("use -o @TIME, such as -o @-10m")),
     ("--meta-only", Hint("use --jq 'del(.value, .value_b64)'")),
     ("--pretty-print", Hint("pipe the output of -J through 'jq .'")),
     KCAT_TIMEOUT,
@@ -158,6 +159,7 @@ const GROUP: &[Rule] = &[
     ("--list", Alias("list")),
     ("--describe", Alias("describe")),
     ("--delete", Alias("delete")),
+    ("lag", Alias("describe")),
     ("--reset-offsets", Alias("reset")),
     // `rpk group seek --to N` means a timestamp, so an alias would skip records.
     ("seek", Hint("use 'klog group reset GROUP --to TARGET'; write a timestamp as @TIME")),

@@ -64,7 +64,10 @@ const RESET: Verb = Verb {
            Without -t, the targets earliest, latest, N and @TIME apply to every partition of the topics in which the group has \
            committed offsets. For a group used by 'klog mirror' or 'klog topic copy', they apply only to partitions with a committed \
            offset.",
-    examples: &[("klog group reset billing --to earliest -t orders:0,1 -y", "Rewind partitions 0 and 1 of 'orders' to the start")],
+    examples: &[
+        ("klog group reset billing --to earliest --dry-run", "Preview a reset to the start"),
+        ("klog group reset billing --to earliest -t orders:0,1 -y", "Rewind partitions 0 and 1 of 'orders' to the start"),
+    ],
     flags: &[
         GROUP,
         one("to", "TARGET", "New offset, e.g. earliest, latest, N, -N or @TIME").required(),

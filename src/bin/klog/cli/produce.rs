@@ -112,9 +112,8 @@ pub const VERB: Verb = Verb {
             "failed",
             "FILE",
             "Save failed records to FILE as JSON lines\n\
-             Each has its file, line and the reason. An existing FILE is replaced. Because it may be this run's input, it is kept as \
-             FILE.before (if it can be renamed) when the run stops before the end of the input, a record fails while an input pipe is \
-             still open, or a pipe delivers fewer records than FILE had lines.",
+             Each has its file, line and the reason. An existing FILE is replaced. If the run may not have retried every record in \
+             the old FILE, klog keeps it as FILE.before.",
         )
         .live(Live::Files),
         one(

@@ -32,7 +32,10 @@ const CREATE: Verb = Verb {
     name: "create",
     about: "Create topics",
     more: "",
-    examples: &[("klog topic create orders invoices -p 6 -r 3", "Create two topics, each with six partitions and replication factor 3")],
+    examples: &[
+        ("klog topic create orders invoices -p 6 -r 3", "Create two topics, each with six partitions and replication factor 3"),
+        ("klog topic create users -r 3 -c cleanup.policy=compact -c min.insync.replicas=2", "Create a compacted topic"),
+    ],
     flags: &[
         TOPICS.required(),
         one("partitions", "N", "Number of partitions\nDefaults to the broker's num.partitions.").short('p'),

@@ -156,7 +156,12 @@ fn parse_expr(text: &str, now_ms: i64) -> Option<OffsetExpr> {
 }
 
 fn invalid(text: &str) -> ToolError {
-    ToolError::invalid(format!("invalid offset '{text}'")).hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
+    let error = ToolError::invalid(format!("invalid offset '{text}'"));
+    let age = text.trim_start_matches(['@', '-']);
+    if age.ends_with(char::is_alphabetic) && parse_time(&format!("-{age}"), 0).is_some() {
+        return error.hint(format!("for {age} ago, write @-{age}"));
+    }
+    error.hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
 }
 
 #[cfg(test)]
@@ -248,5 +253,8 @@ mod tests {
             assert!(parse_range(text, NOW).is_err(), "{text}");
         }
         assert!(parse_offset("1:2", NOW).is_err());
+        for text in ["-10m", "@10m"] {
+            assert_eq!(parse_range(text, NOW).unwrap_err().hint.unwrap(), "for 10m ago, write @-10m");
+        }
     }
 }

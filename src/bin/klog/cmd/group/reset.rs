@@ -158,9 +158,9 @@ fn refuse_active(session: &Session, group: &str) -> anyhow::Result<()> {
         }
         if !info.members.is_empty() {
             let clients: BTreeSet<&str> = info.members.iter().map(|member| member.client_id.as_str()).collect();
-            let clients = clients.into_iter().collect::<Vec<_>>().join(", ");
+            let clients = clients.into_iter().collect::<Vec<_>>().join("', '");
             let members = count_of(info.members.len() as u64, "active member");
-            let text = format!("cannot reset offsets: group '{group}' is {} and has {members} ({clients})", info.state);
+            let text = format!("cannot reset offsets: group '{group}' is {} and has {members} (client ID '{clients}')", info.state);
             return Err(Failure::failed("group_active", text)
                 .hint("stop the consumers first, or remove them with 'klog group kick'")
                 .into());

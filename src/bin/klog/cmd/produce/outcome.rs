@@ -124,7 +124,11 @@ impl Outcome {
                 // What a transaction has written goes with it.
                 let is_unsure = delivery.may_be_stored() && state.transaction.is_none();
                 state.unsure += if is_unsure { delivery.records_count() } else { 0 };
-                let failure = exit::of_client(error, format!("{error}{}", if is_unsure { "; it may still have been stored" } else { "" }));
+                let mut failure =
+                    exit::of_client(error, format!("{error}{}", if is_unsure { "; it may still have been stored" } else { "" }));
+                if failure.code == "INVALID_RECORD" && failure.message.to_lowercase().contains("compacted") {
+                    failure = failure.hint("set keys with -K, -k or --key-field");
+                }
                 let mut first = None;
                 let TopicPartition { topic, partition } = delivery.tp();
                 delivery.failed(|tag, record| {
