@@ -629,6 +629,7 @@ fn a_target_that_is_hidden_for_a_while_is_not_deleted() {
     let mut mirror = Follower::start(from.address(), &to);
     until_it_has(&to, "t", "1\n");
     ok(&to, &["acl", "add", "all", "--user", "*", "-t", "t", "--deny"], b"");
+    mirror.says.next().filter(|line| line.contains("mirror loops may go undetected")).expect("it cannot commit the lineage");
     // The checkpoint that takes it in has looked at the other one before.
     for topic in ["a", "b"] {
         ok(&from, &["topic", "create", topic], b"");

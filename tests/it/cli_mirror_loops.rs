@@ -8,13 +8,18 @@ use nix::unistd::Pid;
 use crate::cli_records::{klog, lines, ok};
 use crate::support::{LONG, Node, until};
 
-/// Stops cleanly when dropped.
+/// Killed when dropped, so that an undetected loop ends with its test.
 struct Mirror(Child);
 
 impl Mirror {
     fn start(from: &Node, to: &Node, topic: &str) -> Mirror {
         let arguments = ["mirror", from.address(), to.address(), "--follow", "-t", topic];
         Mirror(Command::new(env!("CARGO_BIN_EXE_klog")).args(arguments).stderr(Stdio::piped()).spawn().unwrap())
+    }
+
+    fn stop(mut self) {
+        kill(Pid::from_raw(self.0.id().cast_signed()), Signal::SIGTERM).unwrap();
+        until("the mirror stops", LONG / 4, || self.0.try_wait().unwrap());
     }
 
     fn has_found_loop(&mut self) -> Option<()> {
@@ -27,10 +32,8 @@ impl Mirror {
 
 impl Drop for Mirror {
     fn drop(&mut self) {
-        if self.0.try_wait().unwrap().is_none() {
-            kill(Pid::from_raw(self.0.id().cast_signed()), Signal::SIGTERM).unwrap();
-            self.0.wait().unwrap();
-        }
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
@@ -54,7 +57,10 @@ fn the_mirror_that_closes_a_loop_copies_nothing_and_failback_works() {
     wait_for(&c, "t", &records);
     for from in [&b, &c] {
         let mut closing = Mirror::start(from, &a, "t");
-        until("the loop is found", LONG / 4, || closing.has_found_loop());
+        until("the loop is found", LONG / 4, || {
+            assert_eq!(ok(&a, &["consume", "t", "-e", "-c", "11"], b""), records.as_bytes(), "records came back");
+            closing.has_found_loop()
+        });
     }
     wait_for(&a, "t", &records);
 
@@ -62,7 +68,7 @@ fn the_mirror_that_closes_a_loop_copies_nothing_and_failback_works() {
     let _opposite = Mirror::start(&b, &a, "other");
     wait_for(&a, "other", "1\n");
 
-    drop(first);
+    first.stop();
     let _failback = Mirror::start(&b, &a, "t");
     wait_for(&a, "t", &records.repeat(2));
 }
@@ -72,5 +78,5 @@ fn a_ring_of_mirrors_that_start_together_is_detected() {
     let nodes = [(); 3].map(|()| start_node());
     nodes.iter().for_each(|node| drop(ok(node, &["topic", "create", "t"], b"")));
     let mut mirrors = [2, 1, 0].map(|from| Mirror::start(&nodes[from], &nodes[(from + 1) % 3], "t"));
-    until("the loop is found", LONG, || mirrors.iter_mut().find_map(Mirror::has_found_loop));
+    until("the loop is found", LONG / 2, || mirrors.iter_mut().find_map(Mirror::has_found_loop));
 }

@@ -112,6 +112,18 @@ fn plaintext_untrusted_and_misnamed_nodes_cannot_connect() {
 }
 
 #[test]
+fn a_node_does_not_start_with_incomplete_tls_configs() {
+    let pair = Pair::new();
+    let trusts_anyone = pair.stores("localhost", "ca").lines().next().unwrap().to_owned() + "\nssl.endpoint.identification.algorithm=\n";
+    for (configs, expected) in [(String::new(), "needs ssl.keystore.location"), (trusts_anyone, "ssl.truststore.location: required")] {
+        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["serve", "--listen=127.0.0.1:0"]).args(pair.arguments(1, &(configs + "security.inter.broker.protocol=SSL")));
+        let output = command.current_dir(&pair.dir).envs([SECRET]).timeout(LONG).output().unwrap();
+        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+    }
+}
+
+#[test]
 fn the_receiving_node_authorizes_even_if_the_controller_does_not() {
     const AUTHORIZER: &str = "authorizer.class.name=StandardAuthorizer";
     let pair = Pair::new();

@@ -73,6 +73,15 @@ fn requests_larger_than_the_budget_are_all_served() {
 }
 
 #[test]
+fn a_stalled_client_cannot_keep_the_reusable_buffers() {
+    let node = Node::start_with(&["--set", "queued.max.request.bytes=1048576"]);
+    let mut stalled = Raw::connect(node.address()).unwrap();
+    stalled.send_bytes(&request_of(250_000)[..20_000]).unwrap();
+    node.has_said("too slowly");
+    assert_eq!(stalled.read_frame().unwrap(), None);
+}
+
+#[test]
 fn a_trickling_client_cannot_keep_the_budget() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1"]);
     let mut slow = TcpStream::connect(node.address()).unwrap();

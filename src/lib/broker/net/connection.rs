@@ -256,6 +256,8 @@ impl Connection {
         self.flush().await?;
         self.keep_pause().await?;
         let (node, length) = (Arc::clone(&self.cx.node), self.frame_length()?.unwrap_or(0));
+        // It may have acks=0, and must then be read even if the client has closed the connection.
+        self.coalescer.is_unanswered |= self.inbox.bytes.get(4..).is_none_or(|frame| frame.starts_with(&PRODUCE));
         let reservation = self.hold_back(node.request_memory.reserve(4 + length)).await?;
         inbox::receive_reserved(&node, &mut self.line, &mut self.inbox.bytes, reservation).await?;
         self.inbox.exceeds_lease = true;
@@ -660,6 +662,10 @@ impl Connection {
         if self.presence.idle_max <= quiet {
             return Err(End::Gone);
         }
+        if self.inbox.wastes_lease(quiet) {
+            self.cx.node.partitions.notices().log_closed(CloseReason::TooSlow);
+            return Err(End::Gone);
+        }
         let closing = self.active + self.presence.idle_max;
         let next = if quiet < RELEASE_AFTER {
             closing.min(self.active + RELEASE_AFTER)
@@ -668,7 +674,7 @@ impl Connection {
             self.outbox.release();
             closing
         } else {
-            closing
+            closing.min(Instant::now() + RELEASE_AFTER)
         };
         self.presence.timer().reset(next);
         Ok(())

@@ -71,6 +71,11 @@ impl Reservation {
         self.pool.queue.try_lock().is_err()
     }
 
+    /// Whether it holds memory of a pool that is more than three quarters full.
+    pub fn is_scarce(&self) -> bool {
+        self.bytes_len > 0 && self.pool.used.load(Ordering::Acquire) > self.pool.bytes_max / 4 * 3
+    }
+
     /// Grows to at least `bytes_len` if the pool has that much free.
     pub fn try_grow_to(&mut self, bytes_len: usize) -> bool {
         let more = bytes_len.saturating_sub(self.bytes_len);

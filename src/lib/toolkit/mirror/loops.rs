@@ -6,7 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,9 @@ const GROUP: &str = "klog-mirror-lineage";
 const LIFETIME: Duration = Duration::from_secs(60);
 /// How long an unavailable coordinator may delay copying.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this many failed requests without a successful commit, checks become less frequent.
+const FAILURES_MAX: u32 = 3;
+const BACKOFF: Duration = Duration::from_secs(30);
 
 /// A topic whose records reach this one.
 #[derive(Serialize, Deserialize)]
@@ -40,15 +43,28 @@ pub(super) struct LoopDetector<'a> {
     reporter: &'a dyn Reporter,
     published: RefCell<BTreeMap<TopicPartition, Offset>>,
     has_warned: Cell<bool>,
+    failures: Cell<u32>,
+    retry_at: Cell<Instant>,
 }
 
 impl<'a> LoopDetector<'a> {
     pub(super) fn new(from: Endpoint<'a>, to: Endpoint<'a>, reporter: &'a dyn Reporter) -> LoopDetector<'a> {
-        LoopDetector { from, to, reporter, published: RefCell::default(), has_warned: Cell::new(false) }
+        LoopDetector {
+            from,
+            to,
+            reporter,
+            published: RefCell::default(),
+            has_warned: Cell::new(false),
+            failures: Cell::new(0),
+            retry_at: Cell::new(Instant::now()),
+        }
     }
 
     /// Fails if a topic is part of a loop, and otherwise renews its lineage. Committing the target's `ends` keeps the group's lag low.
     pub(super) fn check(&self, mut ends: BTreeMap<TopicPartition, Offset>) -> Result<(), ToolError> {
+        if Instant::now() < self.retry_at.get() {
+            return Ok(());
+        }
         ends.retain(|tp, _| tp.partition.get() == 0);
         // Check before publishing, so that the mirror that closes a loop fails and the established ones continue.
         let Some(mut lineages) = self.check_source(&ends)? else { return Ok(()) };
@@ -88,29 +104,41 @@ impl<'a> LoopDetector<'a> {
         let commits: Vec<_> = commits.collect();
         self.attempt(self.to, async {
             let outcomes = self.to.client.admin().commit_group_offsets(GROUP, &commits, Some(LIFETIME)).await?;
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
+            outcomes.into_iter().try_for_each(|(_, outcome)| outcome).map(|()| self.failures.set(0))
         });
     }
 
     /// Returns the unexpired entries, or `None` if there are no topics or the request fails.
     fn read(&self, endpoint: Endpoint<'_>, ends: &BTreeMap<TopicPartition, Offset>) -> Option<Lineages> {
-        let tps = Some(Vec::from_iter(ends.keys().cloned())).filter(|tps| !tps.is_empty())?;
-        let committed = self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, Some(&tps)))?;
+        if ends.is_empty() {
+            return None;
+        }
+        // A request that names the partitions would fail as a whole if ACLs hid one of them.
+        let mut committed = self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, None))?;
+        committed.retain(|tp, _| ends.contains_key(tp));
         let now = jiff::Timestamp::now().as_second();
         Some(committed.into_iter().map(|(tp, committed)| (tp, decode(&committed.metadata, now))).collect())
     }
 
     /// Mirroring continues if a request fails, and the next checkpoint tries again.
     fn attempt<T>(&self, endpoint: Endpoint<'_>, request: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
-        let outcome = endpoint.wait(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }).ok()?;
-        if let Err(error) = &outcome
-            && !error.is_retriable()
-            && !super::is_unknown_topic(error)
-            && !self.has_warned.replace(true)
-        {
-            self.reporter.warn(&format!("mirror loops may go undetected: cannot use group '{GROUP}': {error}"));
+        let (why, is_transient) = match endpoint.wait(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }) {
+            Ok(Ok(response)) => return Some(response),
+            Ok(Err(error)) if super::is_unknown_topic(&error) => return None,
+            Ok(Err(error)) => (error.to_string(), error.is_retriable()),
+            Err(_) => ("its coordinator does not respond".to_owned(), true),
+        };
+        if is_transient {
+            self.failures.update(|count| count.saturating_add(1));
+            if self.failures.get() < FAILURES_MAX {
+                return None;
+            }
+            self.retry_at.set(Instant::now() + BACKOFF);
         }
-        outcome.ok()
+        if !self.has_warned.replace(true) {
+            self.reporter.warn(&format!("mirror loops may go undetected: cannot use group '{GROUP}': {why}"));
+        }
+        None
     }
 }
 

@@ -68,6 +68,11 @@ impl Inbox {
         self.lease.iter_mut().for_each(Reservation::release);
     }
 
+    /// Whether the client has stalled within a request while holding a lease that others could use.
+    pub fn wastes_lease(&self, stalled: Duration) -> bool {
+        stalled >= GRACE_MAX && !self.bytes.is_empty() && self.lease.as_ref().is_some_and(Reservation::is_scarce)
+    }
+
     /// Reads without waiting. `length` is the prefix of the incomplete first frame, or 0 if it has not arrived. Returns `None` if that frame
     /// needs a reservation.
     pub fn receive(&mut self, line: &mut Line, length: usize) -> io::Result<Option<usize>> {

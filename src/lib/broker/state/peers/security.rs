@@ -14,7 +14,7 @@ use crate::broker::config::listeners::inter_broker_settings;
 use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::peer::{self, AcceptOptions, Admitted, Door, Gate, Lane, PeerConnection, PeerError, PeerInfo};
-use crate::client::security::secure;
+use crate::client::security::{bad, secure};
 use crate::types::BrokerId;
 
 /// The security configuration of a node's inter-broker connections.
@@ -40,7 +40,15 @@ impl PeerSecurity {
     pub fn load(config: &ServerConfig, authorizer: Option<&Authorizer>, notices: Arc<Notices>) -> io::Result<PeerSecurity> {
         let mode = if config.cluster.is_some() { TlsMode::of(&config.settings) } else { TlsMode::Disabled };
         let tls = (mode != TlsMode::Disabled).then(|| Tls::read(inter_broker_settings(&config.settings))).transpose()?;
-        tls.iter().try_for_each(|tls| tls.client_config().check_files())?;
+        if let Some(client) = tls.as_ref().map(Tls::client_config) {
+            if client.any_name && client.trusted.source.is_none() {
+                return Err(bad(
+                    "required if host names are not verified, or any public certificate would pass as a node's",
+                    "ssl.truststore.location",
+                ));
+            }
+            client.check_files()?;
+        }
         if let Some(key) = config.key_requesting_inter_broker_tls().filter(|_| config.cluster.is_some() && mode != TlsMode::Require) {
             notices.log_once(&Notice::PeerTlsOptional { key });
         }
