@@ -16,12 +16,13 @@ use crate::cli_records::ok;
 use crate::raw::Raw;
 use crate::support::{LONG, Node, until};
 
-fn limited_node(mib: usize, arguments: &[&str]) -> (Node, TempDir) {
+fn limited_node(mib: usize, arguments: &[&str]) -> (TempDir, Node) {
     let (dir, mut command) = (tempfile::tempdir().unwrap(), Command::new("sh"));
     command.args(["-c", &format!("ulimit -d {}; exec \"$0\" \"$@\"", mib << 10), env!("CARGO_BIN_EXE_klog")]);
     // Thread stacks count towards the limit.
     command.env("TOKIO_WORKER_THREADS", "2").env("KLOG_NEW_PASSWORD", "secret");
-    (Node::open_through(command, &dir.path().join("data"), arguments), dir)
+    let node = Node::open_through(command, &dir.path().join("data"), arguments);
+    (dir, node)
 }
 
 /// A padded ApiVersions request with its length prefix.
@@ -49,7 +50,7 @@ fn produce(client: &mut Raw, partitions: i32, mut batch: BatchBuilder, value: &[
 #[test]
 fn partly_received_requests_stay_within_the_budget_with_and_without_sasl() {
     for arguments in [&[][..], &["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"]] {
-        let (node, _dir) = limited_node(128, arguments);
+        let (_dir, node) = limited_node(128, arguments);
         let request = request_of(250_000);
         let mut clients: Vec<_> = (0..600).map(|_| Raw::connect(node.address()).unwrap()).collect();
         clients.iter_mut().for_each(|client| client.send_bytes(&request[..20_000]).unwrap());
@@ -100,7 +101,7 @@ fn a_trickling_client_cannot_keep_the_budget() {
 
 #[test]
 fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
-    let (node, _dir) = limited_node(128, &[]);
+    let (_dir, node) = limited_node(128, &[]);
     ok(&node, &["topic", "create", "t", "-p", "50"], b"");
     let mut client = Raw::connect(node.address()).unwrap();
     let mut send = |id, base_sequence| {
@@ -122,7 +123,7 @@ fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
 
 #[test]
 fn running_out_of_memory_for_a_batch_is_retriable() {
-    let (node, _dir) = limited_node(96, &[]);
+    let (_dir, node) = limited_node(96, &[]);
     ok(&node, &["topic", "create", "t", "-c", "max.message.bytes=10000000"], b"");
     let mut client = Raw::connect(node.address()).unwrap();
     for compression in [Compression::Gzip, Compression::Snappy, Compression::Zstd] {
