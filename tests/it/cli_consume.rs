@@ -176,7 +176,7 @@ fn served_anew(data: &Path, change: impl FnOnce(&mut Vec<u8>)) -> Node {
     let mut bytes = fs::read(&log).unwrap();
     change(&mut bytes);
     fs::write(&log, bytes).unwrap();
-    for file in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
+    for file in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint", "t-0/klog-manifest"] {
         fs::remove_file(data.join(file)).unwrap();
     }
     Node::open(data, &[])

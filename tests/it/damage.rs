@@ -1,5 +1,7 @@
 //! Data folders after accidents: a start destroys nothing that is whole, and says what is missing.
 
+mod repair;
+
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::{FileExt as _, symlink};
@@ -38,6 +40,12 @@ impl Data {
                 ok(node, &["produce", "t", "-k", &number.to_string()], &[b'x'; 300_000]);
             }
         })
+    }
+
+    /// As an earlier release or Apache Kafka leaves it. `repair.rs` has the cases with a manifest.
+    fn without_manifest(self) -> Data {
+        fs::remove_file(self.path("t-0/klog-manifest")).unwrap();
+        self
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -93,7 +101,7 @@ fn keys_are(node: &Node, from: &str, expected: &str) {
 #[test]
 fn whole_records_behind_damage_are_not_cut_off() {
     for (base, left) in [(0, "13456789"), (6, "12345679")] {
-        let data = Data::of_segments();
+        let data = Data::of_segments().without_manifest();
         write_at(&data.file(base, "log"), 400_000, b"?");
         fs::remove_file(data.file(base, "index")).unwrap();
         for _ in 0..2 {
@@ -113,7 +121,7 @@ fn a_node_tells_of_damage_that_keeps_it_from_answering() {
     write_at(&data.file(0, "log"), 8, &[0x7f]);
     let node = data.start(&[]);
     assert!(!klog(&node, &["consume", "t", "-e"], b"").status.success());
-    node.has_said("segment 0 is damaged at byte 0");
+    node.has_said("00000000000000000000.log is damaged: at byte 0");
 }
 
 /// One that ended would hand the partition on, and end the next member with it.
@@ -234,14 +242,14 @@ fn compaction_gives_damage_no_new_checksum() {
     let bytes = fs::read(data.file(0, "log")).unwrap();
     write_at(&data.file(0, "log"), bytes.windows(5).position(|bytes| bytes == b"first").unwrap() as u64, b"w");
     let node = data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]);
-    node.has_said("t-0: segment 0 is damaged at byte 0");
+    node.has_said("00000000000000000000.log is damaged: at byte 0");
     data.fails("log verify", "problem");
 }
 
 #[test]
 fn a_loss_is_told_once() {
     for (lost, end) in [("t-0/00000000000000000006.log", 6), ("t-0", 0)] {
-        let data = Data::of_segments();
+        let data = Data::of_segments().without_manifest();
         fs::rename(data.path(lost), data.0.path().join("lost")).unwrap();
         let mut node = data.start(&[]);
         node.has_said(&format!("t-0 ends at offset {end} but was committed up to 9: the missing records are lost"));
@@ -254,7 +262,7 @@ fn a_loss_is_told_once() {
 
 #[test]
 fn a_copy_of_a_partition_is_set_aside() {
-    let data = Data::of_segments();
+    let data = Data::of_segments().without_manifest();
     assert!(Command::new("cp").arg("-r").args([data.path("t-0"), data.path("t-0-20260101")]).status().unwrap().success());
     fs::write(data.path("t-0/partition.metadata"), "version: 0\ntopic_id: BwcHBwcHRweHBwcHBwcHBw").unwrap();
     let mut node = data.start(&[]);
@@ -288,7 +296,7 @@ fn a_start_that_is_noted_behind_the_end_deletes_no_records() {
 
 #[test]
 fn deleted_records_stay_so_where_the_end_is_lost() {
-    let data = Data::of_segments();
+    let data = Data::of_segments().without_manifest();
     fs::write(data.path("log-start-offset-checkpoint"), "0\n1\nt 0 7\n").unwrap();
     fs::remove_file(data.file(6, "log")).unwrap();
     keys_are(&data.start(&[]), "start", "");
@@ -311,7 +319,7 @@ fn a_damaged_commit_is_told_and_not_served() {
     });
     write_at(&data.path("__consumer_offsets-0/00000000000000000000.log"), 85, b"?");
     let mut node = data.start(&[]);
-    node.has_said("__consumer_offsets-0: the batch at offset 0 is corrupt");
+    node.has_said("__consumer_offsets-0/00000000000000000000.log: at byte 0");
     node.stop();
     data.repair();
     check(&data.start(&[]), &["consume", "t", "-g", "g", "-e"], "");
@@ -320,7 +328,7 @@ fn a_damaged_commit_is_told_and_not_served() {
 #[test]
 fn a_follower_says_where_its_leader_sends_damage() {
     let place = Place::new();
-    place.cluster("up -d --port auto").good();
+    place.cluster("up -d --port auto --set log.scrub.bytes.per.second=0").good();
     place.words("topic create t --assign 1:2").good();
     place.cluster("stop 2").good();
     for line in ["first", "second"] {
@@ -334,6 +342,9 @@ fn a_follower_says_where_its_leader_sends_damage() {
     place.cluster("start 2").good();
     let told = "t-0: received a corrupt batch from the leader at offset 1,";
     until(told, LONG, || place.cluster("logs 2").good().stdout.contains(told).then_some(()));
+    until("the leader has verified it", LONG, || {
+        place.cluster("logs 1").good().stdout.contains("offsets 1 to 1 are affected").then_some(())
+    });
 }
 
 /// Node 1 of three is the last in sync of topic `t`, which has the lines `a` and `b`; `accident` is given its folder and a copy of it from before
@@ -395,6 +406,7 @@ fn a_replica_without_its_folder_is_no_heir_before_one_that_lacks_a_batch() {
     }
     let segment = fs::File::options().write(true).open(folder(3).join("t-0/00000000000000000000.log")).unwrap();
     segment.set_len(segment.metadata().unwrap().len() / 2).unwrap();
+    fs::remove_file(folder(3).join("t-0/klog-manifest")).unwrap();
     fs::remove_dir_all(folder(2).join("t-0")).unwrap();
     cut_power_early(&folder(1));
     for node in [3, 2, 1] {
@@ -436,15 +448,12 @@ fn a_power_cut_that_takes_all_replicas_whole_leaves_no_partition_without_a_leade
 }
 
 #[test]
-fn what_a_node_with_damaged_metadata_advises_loses_no_records() {
+fn a_damaged_metadata_log_is_fetched_again() {
     let place = after_accident_of_last_leader(1, |folder, _| write_at(&folder.join("klog-quorum/raft.log"), 40, b"damage"));
-    let up = place.cluster("up -d");
-    assert!(
-        up.stderr.contains("klog-quorum, raft.log is damaged at byte 16: if the other nodes are healthy, move only that directory away"),
-        "{up:?}"
-    );
-    fs::rename(place.clusters().join("dev/node-1/klog-quorum"), place.path("away")).unwrap();
+    let data = place.clusters().join("dev/node-1");
+    place.words(&format!("log verify {}", data.display())).bad(1, &["raft.log is damaged at byte 16"]);
     place.cluster("up -d").good();
+    assert!(data.join("klog-quorum/quarantine/raft.log").exists());
     assert_eq!(place.words("consume t -e").good().stdout, "a\nb\n");
 }
 
@@ -506,7 +515,7 @@ fn a_damaged_marker_takes_only_what_was_aborted_along() {
 /// What it has in earlier ones would be taken for committed.
 #[test]
 fn one_segment_is_not_repaired_where_its_lost_marker_ends_records_of_another() {
-    let data = with_transactions();
+    let data = with_transactions().without_manifest();
     let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(3)).unwrap());
     fs::write(data.file(0, "log"), &log[..at]).unwrap();
     fs::write(data.file(3, "log"), &log[at..]).unwrap();
@@ -543,7 +552,7 @@ fn a_wrong_marker_in_the_index_takes_no_records_along_after_an_earlier_repair() 
 /// The index of the segment that was to replace both has taken the place of the first one's.
 #[test]
 fn a_compaction_that_was_interrupted_is_no_damage() {
-    let data = with_transactions();
+    let data = with_transactions().without_manifest();
     let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(2)).unwrap());
     fs::write(data.file(0, "log"), &log[..at]).and_then(|()| fs::write(data.file(2, "log"), &log[at..])).unwrap();
     fs::copy(data.file(0, "txnindex"), data.file(2, "txnindex")).unwrap();
@@ -560,7 +569,7 @@ fn a_compaction_that_was_interrupted_is_no_damage() {
 #[test]
 fn what_refuses_a_start_is_repaired() {
     for (position, bytes, left) in [(300_073, &[0; 600_146][..], "1234789"), (7, &[1], "12356789")] {
-        let data = Data::of_segments();
+        let data = Data::of_segments().without_manifest();
         assert_eq!(fs::metadata(data.file(3, "log")).unwrap().len(), 3 * 300_073);
         write_at(&data.file(3, "log"), position, bytes);
         fs::remove_file(data.file(3, "index")).unwrap();
@@ -629,7 +638,7 @@ fn a_wrong_epoch_sends_no_reader_back() {
 fn a_wrong_offset_deletes_no_segments() {
     // One bit in the last batch of a closed segment, which a start reads again after a crash, or for want of an index.
     for (byte, has_index, may_have_gaps) in [(6, true, false), (0, true, false), (6, false, false), (0, false, false), (6, false, true)] {
-        let data = Data::of_segments();
+        let data = Data::of_segments().without_manifest();
         if may_have_gaps {
             fs::remove_file(data.file(0, "gapless")).unwrap();
             fs::write(data.file(9, "log"), "").unwrap();
@@ -654,7 +663,7 @@ fn compaction_goes_by_no_wrong_offset() {
     for wrong in [0x80, 0x40] {
         let data = Data::of_segments();
         write_at(&data.file(0, "log"), 300_073, &[wrong]);
-        data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]).has_said("is damaged at byte 300073: unexpected offset");
+        data.start(&["log.cleanup.policy=compact", "log.cleaner.backoff.ms=10"]).has_said("is damaged: at byte 300073: unexpected offset");
     }
 }
 
@@ -740,7 +749,7 @@ fn is_told_when_read(harm: impl FnOnce(&Path), words: &str) {
 
 #[test]
 fn a_file_that_vanishes_under_a_node_is_told() {
-    is_told_when_read(|file| fs::remove_file(file).unwrap(), "t-0: a log file is missing");
+    is_told_when_read(|file| fs::remove_file(file).unwrap(), "00000000000000000003.log is damaged: the file is missing");
 }
 
 #[test]

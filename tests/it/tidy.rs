@@ -20,7 +20,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("group", &["types", "wire", "config", "access"]),
     ("txn", &["types", "wire", "config"]),
     ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
-    ("inspect", &["types", "os", "wire", "log"]),
+    ("inspect", &["types", "os", "wire", "log", "raft"]),
     ("client", &["types", "wire", "config", "access"]),
     ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "partition", "client"]),
     ("toolkit", &["types", "config", "client"]),

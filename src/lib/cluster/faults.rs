@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::start::READY_MAX;
 use super::{Cluster, ClusterError, ClusterState, State, probe};
 use crate::client::peer::PeerError;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, Offset, TopicPartition, Uuid};
+use crate::wire::api::k01_fetch::FetchRequest;
 use crate::wire::api::k30003_faults::FaultsRequest;
 
 /// The longest delay, in milliseconds.
@@ -50,6 +51,18 @@ impl Cluster {
         self.state.hidden.retain(|id| !meant(*id));
         self.state.delays.retain(|id, _| !meant(*id));
         Ok(())
+    }
+
+    /// Makes a running node verify the batch at an offset now, instead of at its next scrub. Returns whether it responded.
+    pub async fn request_verification(&self, id: BrokerId, tp: &TopicPartition, at: Offset) -> bool {
+        /// The last version of Fetch that identifies topics by name.
+        const BY_NAME: i16 = 12;
+        let request = async {
+            let node = self.state.node(id).ok().filter(|node| node.state() == State::Running)?;
+            let connection = probe::connect_inside(&node.internal_address(), id, &self.home.secret().ok()?, TELL_MAX).await.ok()?;
+            connection.call(BY_NAME, &FetchRequest::for_repair(tp, Uuid::ZERO, at)).await.ok()
+        };
+        matches!(tokio::time::timeout(TELL_MAX, request).await, Ok(Some(_)))
     }
 
     fn all_known<'a>(&self, mut ids: impl Iterator<Item = &'a BrokerId>) -> Result<(), ClusterError> {

@@ -234,6 +234,7 @@ pub static KEYS: &[Key] = table! {
     Broker "log.roll.jitter.hours" Int = "0", FROM_0, fixed; "Default for the topic config segment.jitter.ms, in hours. Used if log.roll.jitter.ms is not set."
     Broker "log.roll.jitter.ms" Long = null, ANY, live; "Default for the topic config segment.jitter.ms."
     Broker "log.roll.ms" Long = null, FROM_1, live; "Default for the topic config segment.ms."
+    Broker "log.scrub.bytes.per.second" Long = "8388608", FROM_0, live; "Rate at which the broker reads its logs in the background to find damage, in bytes per second; 0 disables this. Apache Kafka has no such config."
     Broker "log.segment.bytes" Int = "1073741824", Rule::AtLeast(1 << 20), live; "Default for the topic config segment.bytes."
     Broker "log.segment.delete.delay.ms" Long = "60000", FROM_0, live; "Default for the topic config file.delete.delay.ms. Ignored. klog removes files immediately."
     Broker "max.connection.creation.rate" Int = "2147483647", FROM_1, live; "Maximum number of new connections per second. Further connections are delayed."

@@ -29,12 +29,13 @@ pub(super) fn alter(
         let topic = image.topic_by_id(change.topic).ok_or(Refusal::UnknownTopicId { id: change.topic })?;
         let unknown = || Refusal::UnknownPartition { topic: topic.name.to_string(), partition: change.index.get() };
         let now = topic.partition(change.index).ok_or_else(unknown)?;
-        check(image, now, from, change)?;
+        let resigns = change.isr.is_empty();
+        if resigns { check_resignation(now, from, change, &electorate) } else { check(image, now, from, change) }?;
         if !seen.insert((change.topic, change.index)) {
             return Err(Refusal::Twice { what: format!("Partition {}-{}", topic.name, change.index) });
         }
         let isr: Vec<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
-        let mut next = Next::of(now).with_isr(&isr);
+        let mut next = if resigns { Next::of(now).without(from.broker) } else { Next::of(now).with_isr(&isr) };
         if image.broker(from.broker).is_some_and(|broker| broker.in_controlled_shutdown) {
             // It led on because nobody else could. Now somebody can.
             next = next.without(from.broker);
@@ -46,6 +47,15 @@ pub(super) fn alter(
         Ok(partition)
     };
     Ok(changes.iter().map(|change| IsrAnswer { topic: change.topic, index: change.index, outcome: one(change) }).collect())
+}
+
+/// An empty ISR is the request of a damaged replica to leave the ISR, and the leadership if it has that. Another member must be able to lead.
+fn check_resignation(now: &Partition, from: BrokerLife, change: &IsrChange, electorate: &Electorate<'_>) -> Result<(), Refusal> {
+    if change.partition_epoch != now.partition_epoch {
+        return Err(Refusal::OldPartitionEpoch { given: change.partition_epoch, now: now.partition_epoch });
+    }
+    let has_successor = now.isr.iter().any(|id| *id != from.broker && electorate.is_active(*id));
+    if now.isr.contains(&from.broker) && has_successor { Ok(()) } else { Err(Refusal::BadIsr { isr: Vec::new() }) }
 }
 
 /// What is wrong with a proposal. The order counts: a leader that learns of a newer leader stops, one that learns of a newer state asks anew.

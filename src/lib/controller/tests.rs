@@ -336,7 +336,7 @@ impl Bench {
             index,
             leader_epoch: named("le=").map_or(now.leader_epoch, |epoch| LeaderEpoch::new(epoch).expect("an epoch")),
             partition_epoch: named("pe=").unwrap_or(now.partition_epoch),
-            isr: words[1].split(',').map(|word| self.life(word)).collect(),
+            isr: words[1].split(',').filter(|word| *word != "resigns").map(|word| self.life(word)).collect(),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! damage out and keeps every whole batch.
 
 mod aborted;
+mod corrupt;
 mod repair;
 mod scan;
 mod verify;
@@ -13,13 +14,14 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::log::{DamageReport, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage, partition_of};
 pub use crate::log::{DataFolder, FolderError};
-use crate::log::{SWAP_ENDING, SWAP_LEFT};
 use crate::types::files;
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
-pub use repair::{Repair, Repaired, repair};
+pub use corrupt::{Corrupted, corrupt};
+pub use repair::{Repair, Repaired, repair, repair_data_folder};
 pub use scan::{FoundBatch, Piece, scan};
-pub use verify::{Problem, Verified, verify};
+pub use verify::{Problem, Verified, verify, verify_data_folder};
 
 /// A partition's folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +64,7 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
         one.segments = vec![Segment { base, path: path.to_owned() }];
         return Ok(vec![one]);
     }
-    if let Some(one) = partition(path)?.filter(|one| !one.segments.is_empty()) {
+    if let Some(one) = partition(path)?.filter(|one| !one.segments.is_empty() || path.join(MANIFEST).exists()) {
         return Ok(vec![one]);
     }
     let mut found = Vec::new();
@@ -81,6 +83,14 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
 }
 
 impl Partition {
+    /// What a broker would find damaged. Nothing if this is only a part of a partition.
+    fn audit(&self) -> io::Result<Vec<DamageReport>> {
+        if partition(&self.folder)?.is_none_or(|whole| whole.segments != self.segments) {
+            return Ok(Vec::new());
+        }
+        audit(&data_folder(&self.folder, std::slice::from_ref(self)), &self.folder)
+    }
+
     /// Fails where some of its records are in no segment.
     pub fn check_whole(&self) -> io::Result<()> {
         let entries = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<_>>>()?;
@@ -89,6 +99,14 @@ impl Partition {
             None => Ok(()),
         }
     }
+}
+
+/// The sorted names of the partitions in a data directory whose broker has found damaged records and not repaired them yet.
+pub fn awaiting_repair(data: &Path) -> Vec<String> {
+    let folders = fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut damaged: Vec<_> = folders.filter_map(|folder| partition_of(&folder).filter(|_| has_recorded_damage(&folder))).collect();
+    damaged.sort();
+    damaged.iter().map(ToString::to_string).collect()
 }
 
 /// The data folder that a path of [`partitions`] lies in.

@@ -5,13 +5,14 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use super::Partition;
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
-use super::verify::{Problem, verify};
-use crate::log::allow_gaps;
+use super::verify::{Problem, verify, verify_data_folder};
+use super::{Partition, Segment, base_of};
+use crate::log::{DamageReport, MANIFEST, accept_loss, allow_gaps, empty_batch};
 use crate::os::{replace_file, sync_folder};
-use crate::types::files::LEADER_EPOCHS;
+use crate::types::Offset;
+use crate::types::files::{LEADER_EPOCHS, META};
 
 /// One thing that was done, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +47,10 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     }
     let (mut done, mut left) = (Vec::new(), Vec::new());
     let mut indexes: Vec<PathBuf> = Vec::new();
-    let unmarked = unmarked(partition)?;
+    let mut damaged = partition.audit()?;
+    damaged.retain(|damage| base_of(&damage.file).is_some());
+    let partition = &with_missing(partition, &damaged, dry, &mut done)?;
+    let (unmarked, mut changed) = (unmarked(partition, &damaged)?, Vec::new());
     let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
     let start = start_of(partition);
     if unmarked.iter().any(|aborted| Some(aborted.first) < start)
@@ -68,9 +72,12 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             Piece::Damage { position, bytes_len, .. } => bad.push(Range { position: *position, bytes_len: *bytes_len }),
             Piece::Room { .. } => {}
         })?;
+        let damage = damaged.iter().find(|damage| damage.file == segment.path);
         if bad.is_empty() {
-            continue;
+            let Some(damage) = damage else { continue };
+            done.push(accepted(damage));
         }
+        changed.extend(Offset::new(segment.base));
         for range in &bad {
             let kept = kept_aside(&segment.path, range.position);
             let name = kept.file_name().unwrap_or_default().to_string_lossy();
@@ -96,15 +103,23 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             done.push(Repair { file, what: "remove the transactions whose markers are lost".to_owned() });
         }
     }
+    if !dry && !changed.is_empty() {
+        fill_tail(partition, &changed)?;
+        // Last, so that a broker still sees the damage after an interrupted repair.
+        accept_loss(&partition.folder, &changed)?;
+    }
     for problem in verify(partition)?.problems {
         let file = problem.file.clone();
         match file.extension().and_then(|kind| kind.to_str()) {
             Some("log") => left.push(problem),
-            Some("index" | "timeindex") if file.exists() => indexes.push(file),
+            Some("index" | "timeindex" | "snapshot") if file.exists() => indexes.push(file),
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
+                if let Some(base) = base_of(&file.with_extension("log")).and_then(Offset::new).filter(|_| !dry) {
+                    accept_loss(&partition.folder, &[base])?;
+                }
                 indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
             }
-            None if file.ends_with(LEADER_EPOCHS) => indexes.push(file),
+            None if file.ends_with(LEADER_EPOCHS) || file.ends_with(MANIFEST) => indexes.push(file),
             Some(_) | None => (),
         }
     }
@@ -122,8 +137,55 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     Ok(Repaired { done, left })
 }
 
+/// Deletes the damaged checkpoints of a data directory, or only says so. A broker starts without them.
+pub fn repair_data_folder(data: &Path, dry: bool) -> io::Result<Repaired> {
+    let (left, checkpoints): (Vec<_>, Vec<_>) =
+        verify_data_folder(data).map_err(io::Error::other)?.into_iter().partition(|it| it.file.ends_with(META) || it.file.is_dir());
+    checkpoints.iter().filter(|_| !dry).try_for_each(|problem| fs::remove_file(&problem.file))?;
+    let done = checkpoints.into_iter().map(|problem| Repair { file: problem.file, what: "delete (the broker writes it again)".to_owned() });
+    Ok(Repaired { done: done.collect(), left })
+}
+
+fn accepted(damage: &DamageReport) -> Repair {
+    Repair { file: damage.file.clone(), what: format!("accept the loss: {damage}") }
+}
+
+/// The partition with an empty file in place of each missing segment. A dry run only reports them.
+fn with_missing(partition: &Partition, damaged: &[DamageReport], dry: bool, done: &mut Vec<Repair>) -> io::Result<Partition> {
+    let mut partition = partition.clone();
+    for damage in damaged.iter().filter(|damage| !damage.file.exists()) {
+        if dry {
+            done.push(accepted(damage));
+        } else {
+            File::create(&damage.file)?;
+            partition.segments.extend(base_of(&damage.file).map(|base| Segment { base, path: damage.file.clone() }));
+        }
+    }
+    partition.segments.sort_by_key(|segment| segment.base);
+    Ok(partition)
+}
+
+/// If the last records before an empty active segment are lost, appends an empty batch for their last offset. Consumers and
+/// followers could not reach the log end without it.
+fn fill_tail(partition: &Partition, changed: &[Offset]) -> io::Result<()> {
+    let [.., before, active] = &partition.segments[..] else { return Ok(()) };
+    if fs::metadata(&active.path)?.len() > 0 || changed.iter().all(|base| base.get() != before.base) {
+        return Ok(());
+    }
+    let mut last = None;
+    scan_before(&before.path, None, |piece| {
+        if let Piece::Batch(batch) = piece {
+            last = Offset::new(batch.header().last_offset());
+        }
+    })?;
+    let Some(lost) = Offset::new(active.base - 1).filter(|lost| Some(*lost) > last) else { return Ok(()) };
+    let mut file = File::options().append(true).open(&before.path)?;
+    file.write_all(&empty_batch(&partition.folder, lost)?)?;
+    file.sync_all()
+}
+
 /// The aborted transactions whose markers lie in damage. Their records would be taken for part of the producer's next one.
-fn unmarked(partition: &Partition) -> io::Result<Vec<Aborted>> {
+fn unmarked(partition: &Partition, damaged: &[DamageReport]) -> io::Result<Vec<Aborted>> {
     let mut unmarked = Vec::new();
     for (at, segment) in partition.segments.iter().enumerate() {
         let (listed, next) = (Aborted::listed(segment)?, partition.segments.get(at + 1).map(|next| next.base));
@@ -139,6 +201,7 @@ fn unmarked(partition: &Partition) -> io::Result<Vec<Aborted>> {
             Piece::Damage { .. } => is_in_damage = true,
             Piece::Room { .. } => {}
         })?;
+        is_in_damage |= damaged.iter().any(|damage| damage.file == segment.path && damage.offsets.is_some());
         lost.extend(is_in_damage.then_some(end..next.unwrap_or(i64::MAX)));
         unmarked.extend(listed.into_iter().filter(|aborted| lost.iter().any(|offsets| offsets.contains(&aborted.marker))));
     }

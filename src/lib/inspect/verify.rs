@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
-use crate::log::is_exchanging;
-use crate::types::Offset;
-use crate::types::files::LEADER_EPOCHS;
+use crate::log::{FolderError, audit_data_folder, is_exchanging};
+use crate::os::FolderDisk;
+use crate::raft::{Quorum, QuorumConfig, RaftError};
+use crate::types::files::{LEADER_EPOCHS, QUORUM};
+use crate::types::{BrokerId, Offset};
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +60,7 @@ struct Place {
 /// Reads everything of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
     partition.check_whole()?;
+    let audited = partition.audit()?;
     let partition = &without_replaced(partition)?;
     let (mut verified, mut transactions) = (Verified::default(), Transactions::default());
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -72,7 +75,33 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
         }
     }
     verify_epochs(&partition.folder.join(LEADER_EPOCHS), &mut verified)?;
+    for damage in audited {
+        if verified.problems.iter().all(|known| known.file != damage.file) {
+            verified.problems.push(Problem { what: damage.to_string(), file: damage.file, position: None });
+        }
+    }
     Ok(verified)
+}
+
+/// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. Fails on a file from a newer version.
+pub fn verify_data_folder(data: &Path) -> Result<Vec<Problem>, FolderError> {
+    let problem = |error| match error {
+        FolderError::Malformed { path, what } => Ok(Problem { file: path, position: None, what: format!("not a valid {what}") }),
+        FolderError::Io { .. } | FolderError::Locked { .. } | FolderError::NoMaps { .. } => Err(error),
+    };
+    audit_data_folder(data).into_iter().map(problem).chain(verify_metadata_log(data.join(QUORUM))).collect()
+}
+
+fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
+    let (disk, me) = (path.is_dir().then(|| FolderDisk::open(&path).ok())??, BrokerId::new(0)?);
+    // Opening writes nothing.
+    match Quorum::open(disk, QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 }).err()? {
+        error @ (RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog) => {
+            Some(Ok(Problem { file: path, position: None, what: error.to_string() }))
+        }
+        RaftError::Io { error } if error.kind() == io::ErrorKind::Unsupported => Some(Err(FolderError::Io { path, source: error })),
+        _ => None,
+    }
 }
 
 /// The segments that count. One that compaction has put in the place of several may have them beside it, and the next start removes them.

@@ -102,7 +102,7 @@ impl Log {
             self.active_mut().appended(&batch.header, &folder, interval);
         }
         self.gathered.batches = batches;
-        self.assert_lengths();
+        self.check_lengths();
         self.give_back_if_short(self.end);
         Ok(())
     }
@@ -229,6 +229,10 @@ impl Log {
         if self.append_must_roll(header, last, now) {
             self.roll(now)?;
         }
+        if header.base_offset > self.end.get() && self.integrity.dense_from.is_some() {
+            self.withdraw(|manifest| manifest.dense_from = None).map_err(io::Error::other)?;
+            self.integrity.dense_from = None;
+        }
         let epochs = self.append_epoch(header)?;
         let appender = if Appender::allocates_for(header.total_len()) { self.append_room(now)? } else { self.append_open()? };
         appender.append(&[&stamp(header), rest(header, bytes)])?;
@@ -236,7 +240,7 @@ impl Log {
         let interval = self.config.topic.index_interval_bytes;
         self.active_mut().appended(header, &folder, interval);
         self.taken(header, epochs, marker);
-        self.assert_lengths();
+        self.check_lengths();
         Ok(())
     }
 
@@ -262,8 +266,12 @@ impl Log {
     fn taken(&mut self, header: &BatchHeader, epochs: Option<Epochs>, marker: Option<Marker>) {
         if let Some(epochs) = epochs {
             self.epochs = epochs;
+            self.integrity.is_manifest_stale = true;
         }
         self.end = last_of(header).next();
+        if self.epochs.latest().is_some_and(|latest| latest.get() != header.leader_epoch) {
+            (self.integrity.epochs_from, self.integrity.is_manifest_stale) = (self.end, true);
+        }
         self.touched = true;
         self.bytes_since_snapshot += header.total_len() as u64;
         self.verifications.settle(header);
@@ -272,7 +280,15 @@ impl Log {
         }
     }
 
-    fn assert_lengths(&self) {
+    /// Requests a scrub of the active segment if the appender has found its file truncated.
+    pub(super) fn suspect_if_truncated(&mut self) {
+        if self.appender.as_mut().is_some_and(Appender::take_truncated) {
+            self.active().health.suspect();
+        }
+    }
+
+    fn check_lengths(&mut self) {
+        self.suspect_if_truncated();
         let appended = self.appender.as_ref().map(Appender::end);
         assert_eq!(appended, Some(self.active().bytes_len), "the file and the segment are of one length");
     }
@@ -288,6 +304,7 @@ impl Log {
         };
         let some = 0 < bytes_len;
         some && (full
+            || active.health.damage.is_some()
             || topic.age_ms_max() - self.append_jitter_ms() < age
             || active.is_full_for(last, self.gathered.batches.len(), topic.segment_index_bytes))
     }
@@ -321,6 +338,7 @@ impl Log {
             let active = self.active();
             let file = Arc::clone(active.file(&self.folder)?);
             if file.bytes_len()? < active.bytes_len {
+                active.health.suspect();
                 return Err(io::Error::other("the segment file is shorter than expected: it was truncated or replaced externally"));
             }
             let appender = Appender::new(file, active.bytes_len, self.config.topic.segment_bytes.into());
@@ -352,7 +370,13 @@ impl Log {
         let folder = Arc::clone(&self.folder);
         assert!(self.active().base < self.end, "an empty segment is never rolled");
         // Where it can, the disk learns how long this one is before it learns that another follows.
-        self.append_open()?.seal()?;
+        if self.active().health.damage.is_none() {
+            self.append_open()?.seal()?;
+            self.suspect_if_truncated();
+        } else if let Some(mut appender) = self.appender.take() {
+            // A tail that stays is dropped by the repair.
+            let _ = appender.cut_tail();
+        }
         // Where it cannot be made, the next roll tries again.
         let base = self.active().base;
         self.gapless_from = self.gapless_from.or_else(|| std::fs::File::create(Kind::Gapless.path(&folder, base)).ok().map(|_| base));
@@ -367,6 +391,11 @@ impl Log {
         }
         self.appender = None;
         self.segments.push(next);
+        self.integrity.is_manifest_stale = true;
+        if self.segments.len() == 2 {
+            // Only the manifest shows that the first segment is missing. A later one leaves a gap.
+            self.save_manifest();
+        }
         self.give_back_if_short(base);
         if is_spare {
             // The appender gives back what is never used. Where there is none, the next append or start sees to it.
@@ -387,18 +416,20 @@ impl Log {
 
     fn roll_close(&mut self, folder: &Path) -> io::Result<()> {
         self.take_snapshot()?;
-        self.active_mut().seal(folder)
+        if self.active().health.damage.is_some() { Ok(()) } else { self.active_mut().seal(folder) }
     }
 
     /// Writes the producers' state as of the end of the log, where it is known. A file of that name is from an earlier life.
     pub(super) fn take_snapshot(&mut self) -> io::Result<()> {
-        if self.snapshot_at != Some(self.end) && self.cut == Cut::Done {
+        if self.snapshot_at != Some(self.end) && self.cut == Cut::Done && !self.integrity.has_partial_producers {
             // No start looks for aborted transactions before a snapshot.
             let aborted = Kind::TxnIndex.path(&self.folder, self.active().base);
             self.active_mut().aborted.write(&aborted)?;
             write_file(&Kind::Snapshot.path(&self.folder, self.end), &snapshot::to_bytes(&self.producers))?;
             let before = self.snapshot_at.replace(self.end);
             self.drop_snapshots(before);
+            // No start replays the aborts before a snapshot, so the manifest has to cover them.
+            self.integrity.is_manifest_stale |= self.active().aborted.count() > 0;
         }
         self.bytes_since_snapshot = 0;
         Ok(())

@@ -20,6 +20,7 @@ use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::check::digest_of;
 use super::clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 use super::error::io_at;
 use super::flush::sync_segment;
@@ -67,6 +68,9 @@ struct Source {
     end: Offset,
     bytes_len: u64,
     aborted_count: usize,
+    digest: Option<u64>,
+    /// Whether its last batch must end at `end`.
+    reaches_end: bool,
     made: WallMs,
 }
 
@@ -304,7 +308,7 @@ fn open_source(folder: &Path, source: &Source, missed: &mut Option<Offset>) -> i
 /// would take the place of sound ones.
 fn for_batches(source: &Source, file: &LogFile, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
     let mut pieces = Pieces::new(file, source.bytes_len);
-    let (mut position, mut end) = (0, source.base.get());
+    let (mut position, mut end, mut digest) = (0, source.base.get(), 0u64);
     while position < source.bytes_len {
         let batch = pieces.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
         let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
@@ -317,7 +321,11 @@ fn for_batches(source: &Source, file: &LogFile, mut each: impl FnMut(&BatchView<
         }
         end = last + 1;
         each(&batch)?;
+        digest = digest.wrapping_add(digest_of(batch.header()));
         position += batch.bytes().len() as u64;
+    }
+    if source.digest.is_some_and(|known| known != digest) || (source.reaches_end && end < source.end.get()) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("segment {} does not match the manifest", source.base)));
     }
     Ok(())
 }
@@ -375,7 +383,7 @@ impl Log {
     /// What has to change in the folder beforehand changes here: by the time the job has read its keys, that may be another log's.
     pub fn compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
-        if !topic.compact || self.is_poisoned() {
+        if !topic.compact || self.is_poisoned() || self.needs_repair() {
             return Ok(None);
         }
         let clean_to = if self.cleaned_to < self.start { self.start } else { self.cleaned_to };
@@ -398,7 +406,8 @@ impl Log {
             }
             end = next.base;
             let (base, bytes_len, aborted_count, made) = (segment.base, segment.bytes_len, segment.aborted.count(), segment.made);
-            sources.push(Source { base, end, bytes_len, aborted_count, made });
+            let reaches_end = self.integrity.dense_from.is_some_and(|from| base >= from);
+            sources.push(Source { base, end, bytes_len, aborted_count, digest: segment.health.digest, reaches_end, made });
         }
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
         let enough = topic.min_cleanable_dirty_ratio * (all as f64) < dirty as f64;
@@ -448,7 +457,7 @@ impl Log {
         let is_same = |source: &Source| {
             let i = self.segment_of(source.base);
             let held = self.segments.get(i).filter(|segment| segment.base == source.base && i + 1 < self.segments.len());
-            held.is_some_and(|segment| segment.bytes_len == source.bytes_len)
+            held.is_some_and(|segment| segment.bytes_len == source.bytes_len && segment.health.damage.is_none())
         };
         let keeps = |config: &LogConfig| (config.topic.compact, config.topic.min_compaction_lag_ms, config.topic.delete_retention_ms);
         if made.cuts_count != self.cuts_count || keeps(&made.config) != keeps(&self.config) || !made.sources.iter().all(is_same) {
@@ -461,14 +470,24 @@ impl Log {
         self.exchange(made)?;
         if let Some(to) = made.clean_to {
             self.cleaned_to = self.cleaned_to.max(to);
+            self.save_manifest();
         }
         Ok(true)
+    }
+
+    /// Withdraws the segments that an exchange replaces from the manifest.
+    pub(super) fn exchange_prepare(&mut self, made: &Compacted) -> Result<(), LogError> {
+        let Some(last) = made.sources.last().filter(|_| !made.segments.is_empty()) else { return Ok(()) };
+        self.integrity.dense_from = self.integrity.dense_from.map(|from| from.max(last.end));
+        self.integrity.exchanges_count += 1;
+        self.withdraw(|manifest| made.sources.iter().for_each(|source| _ = manifest.segments.remove(&source.base)))
     }
 
     /// Takes the steps. Where one fails the files stay as a crash would leave them, which only a start mends: until then the log reads what is
     /// there and changes nothing.
     fn exchange(&mut self, made: &mut Compacted) -> Result<(), LogError> {
         let steps = made.steps(&self.folder);
+        self.exchange_prepare(made)?;
         let Some(mut new) = made.segments.pop() else { return Ok(()) };
         let (at, mut taken) = (self.segment_of(new.base), 0);
         let done = steps.into_iter().try_for_each(|step| step.take().map(|()| taken += 1));

@@ -42,6 +42,11 @@ impl Epochs {
         newer
     }
 
+    /// Each epoch with its start offset, oldest first.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
+        self.starts.iter().copied()
+    }
+
     /// The newest epoch.
     pub(super) fn latest(&self) -> Option<LeaderEpoch> {
         self.starts.last().map(|(epoch, _)| *epoch)

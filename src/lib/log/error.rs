@@ -48,6 +48,18 @@ pub(super) fn io_at(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> LogEr
     move |source| LogError::Io { path, source }
 }
 
+/// The error for a file whose format version is above the `supported` one.
+pub(super) fn newer_version(found: u32, supported: u32) -> io::Error {
+    let message = format!("written by a newer version (format version {found}, this klog reads up to {supported}): upgrade klog");
+    io::Error::new(io::ErrorKind::Unsupported, message)
+}
+
+/// Fails if `version` is a format version above the `supported` one. Anything that is not a small number is left to the parser.
+pub(super) fn check_version(version: Option<&str>, supported: u32) -> io::Result<()> {
+    let found = version.and_then(|version| version.trim().parse::<u8>().ok()).map(u32::from);
+    found.filter(|found| *found > supported).map_or(Ok(()), |found| Err(newer_version(found, supported)))
+}
+
 /// Why a batch was not appended. Nothing of it was.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {

@@ -132,12 +132,16 @@ impl Log {
 
     fn flush_job_for(&self, reach: Reach) -> Result<FlushJob, LogError> {
         let (first, count) = (self.segment_of(self.sealed_end), self.segments.len() - usize::from(reach == Reach::Closed));
-        let mut logs = Vec::new();
+        let (mut logs, mut taken) = (Vec::new(), 0);
         for (_, segment) in self.segments.iter().take(count).skip(first).enumerate().take_while(|(i, _)| may_open_another(*i)) {
-            let file = segment.file(&self.folder).map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source })?;
+            taken += 1;
+            let file = match segment.file(&self.folder) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound && segment.health.damage.is_some() => continue,
+                file => file.map_err(|source| LogError::Io { path: self.folder.to_path_buf(), source })?,
+            };
             logs.push((segment.base, Arc::clone(file)));
         }
-        let (upto, reach) = self.segments.get(first + logs.len()).map_or((self.end, Reach::All), |left| (left.base, Reach::Closed));
+        let (upto, reach) = self.segments.get(first + taken).map_or((self.end, Reach::All), |left| (left.base, Reach::Closed));
         let shape = self.shape();
         let mut job = FlushJob { folder: Arc::clone(&self.folder), reach, logs, others: Vec::new(), folders: Vec::new(), upto, shape };
         // Each sync waits for the disk, also that of a file which is as it was.
@@ -214,10 +218,16 @@ impl Log {
         // One that stays is found by the next start.
         let _ = self.spare_set_aside().map(std::fs::remove_file);
         let is_written = self.appender.as_mut().map(Appender::cut_tail).transpose().map_err(failed)?.is_some();
-        self.active_mut().note_youngest(&folder).map_err(failed)?;
-        self.active_mut().write_indexes(&folder, is_written).map_err(failed)?;
+        if self.active().health.damage.is_none() {
+            self.active_mut().note_youngest(&folder).map_err(failed)?;
+            self.active_mut().write_indexes(&folder, is_written).map_err(failed)?;
+        }
         self.producers.expire(now, self.config.producer_expiry_ms);
-        if self.first_base() < self.end { self.take_snapshot().map_err(failed) } else { Ok(()) }
+        if self.first_base() < self.end {
+            self.take_snapshot().map_err(failed)?;
+        }
+        // After a clean shutdown the manifest is taken for the log's true end, so an outdated one must not stay.
+        self.withdraw(|_| ())
     }
 }
 

@@ -1,12 +1,8 @@
 //! The data folder: its lock, who it belongs to, how the last run ended, and the offsets noted for all partitions. Files are Kafka's but for
 //! `klog-boot`, which names the run of the machine that last wrote here and the folder itself, and `klog-opening`, which is there while a process
 //! opens the logs and has its number. Must never know what is inside a partition's folder.
-//!
-//! `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint`: a line `0` (version), a line with
-//! the number of entries, then a line `TOPIC PARTITION OFFSET` for each.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -14,12 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
-use super::Removal;
+use super::error::check_version;
+use super::manifest::{MANIFEST, StoredManifest};
+use super::{Removal, checkpoint};
 use crate::os::{
     LockFile, ReadMap, boot_id, even_if_full, make_private, mounting_of, read_if_sound, replace_file, sync_all, sync_folder, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
-use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
+use crate::types::{BrokerId, Offset, TopicId, TopicPartition, Uuid};
 
 /// Offsets of many partitions.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -82,7 +80,7 @@ pub enum FolderError {
     },
 }
 
-fn io_at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
+pub(super) fn io_at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
     let path = path.to_owned();
     move |source| FolderError::Io { path, source }
 }
@@ -109,6 +107,18 @@ fn boot_note(path: &Path) -> Result<[String; 2], FolderError> {
     Ok([boot + &which(&folder), [lock].into_iter().chain(mountings).collect()])
 }
 
+/// How the last run on the data directory ended.
+pub(super) fn last_shutdown(path: &Path) -> Shutdown {
+    // Earlier versions noted the first part alone.
+    let is_true = |noted: &str| boot_note(path).is_ok_and(|now| noted == now.concat() || noted == now[0]);
+    let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| is_true(noted.trim()));
+    match path.join(CLEAN).exists() {
+        true => Shutdown::Clean,
+        false if same_boot() => Shutdown::ProcessDied,
+        false => Shutdown::PowerLost,
+    }
+}
+
 /// One of the four checkpoint files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checkpoint {
@@ -123,7 +133,7 @@ pub enum Checkpoint {
 }
 
 impl Checkpoint {
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Checkpoint::RecoveryPoint => files::RECOVERY_POINTS,
             Checkpoint::LogStart => files::LOG_STARTS,
@@ -165,14 +175,7 @@ impl DataFolder {
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
-        // Earlier versions noted the first part alone.
-        let is_true = |noted: &str| boot_note(path).is_ok_and(|now| noted == now.concat() || noted == now[0]);
-        let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|noted| is_true(noted.trim()));
-        let shutdown = match path.join(CLEAN).exists() {
-            true => Shutdown::Clean,
-            false if same_boot() => Shutdown::ProcessDied,
-            false => Shutdown::PowerLost,
-        };
+        let shutdown = last_shutdown(path);
         let identity = identity_of(path).map_err(io_at(path))?;
         let folds_case = path.join(LOCK.to_uppercase()).exists();
         Ok(DataFolder { path: path.to_owned(), identity, shutdown, folds_case, is_failing: AtomicBool::new(false), _locks: [own, lock] })
@@ -229,7 +232,12 @@ impl DataFolder {
     /// The topic's id in the folder of a partition, if there is such a folder and it says one.
     /// Fails for want of a descriptor: the folder of an earlier topic would pass for one of no topic, and be taken over.
     pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, FolderError> {
-        let path = self.partition(tp).join(files::PARTITION_METADATA);
+        // The manifest comes first because it has a checksum.
+        let folder = self.partition(tp);
+        if let Some(manifest) = StoredManifest::read(&folder).map_err(io_at(&folder.join(MANIFEST)))?.valid() {
+            return Ok(Some(manifest.topic_id));
+        }
+        let path = folder.join(files::PARTITION_METADATA);
         let metadata = read_if_sound(&path).map_err(io_at(&path))?.unwrap_or_default();
         Ok(String::from_utf8_lossy(&metadata).lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
     }
@@ -313,58 +321,33 @@ impl DataFolder {
 
     /// Reads a checkpoint; one that is missing is empty. A line that names no partition of ours is passed over.
     pub fn read_checkpoint(&self, which: Checkpoint) -> Result<Offsets, FolderError> {
-        let path = self.path.join(which.name());
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Offsets::new()),
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(FolderError::Malformed { path, what: "checkpoint" }),
-            Err(error) => return Err(io_at(&path)(error)),
-        };
-        let mut lines = text.lines();
-        let version = lines.next();
-        let count = lines.next().and_then(|line| line.trim().parse::<usize>().ok());
-        let lines: Vec<&str> = lines.filter(|line| !line.trim().is_empty()).collect();
-        // An empty file is one that was never written to, as the cleaner's is.
-        if !text.is_empty() && (version.map(str::trim) != Some("0") || count.is_some_and(|count| count != lines.len())) {
-            return Err(FolderError::Malformed { path, what: "checkpoint" });
+        checkpoint::read(&self.path, which)
+    }
+
+    /// Removes the manifests if the last broker on this directory did not maintain them. Call it before writing a checkpoint.
+    pub(crate) fn drop_outdated_manifests(&self) -> Result<(), FolderError> {
+        if !checkpoint::lack_checksums(&self.path) {
+            return Ok(());
         }
-        Ok(lines.into_iter().filter_map(parse_line).collect())
+        let mut has_removed = false;
+        for path in self.partitions()?.into_iter().map(|found| found.folder.join(MANIFEST)).filter(|path| path.exists()) {
+            fs::remove_file(&path).map_err(io_at(&path))?;
+            has_removed = true;
+        }
+        if has_removed { self.sync() } else { Ok(()) }
     }
 
     /// Writes a checkpoint. It is an optimisation, but one that must not be read half: it is replaced whole, and synced.
     pub fn write_checkpoint(&self, which: Checkpoint, offsets: &Offsets) -> Result<(), FolderError> {
         self.check_in_place()?;
-        // A log of which nothing is noted begins at 0. The shorter the file, the more likely it can be written on a full disk.
-        let lines = offsets.iter().filter(|(_, offset)| which != Checkpoint::LogStart || Offset::ZERO < **offset);
-        let mut text = format!("0\n{}\n", lines.clone().count());
-        for (tp, offset) in lines {
-            let _ = writeln!(text, "{} {} {offset}", tp.topic, tp.partition);
-        }
+        let text = checkpoint::to_text(which, offsets);
         let path = self.path.join(which.name());
         even_if_full(replace_file, &path, text.as_bytes()).map_err(io_at(&path))
     }
 
     /// Whose data it holds; `None` for a new folder.
     pub fn read_meta(&self) -> Result<Option<FolderMeta>, FolderError> {
-        let path = self.path.join(META);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(io_at(&path)(error)),
-        };
-        let value =
-            |key: &str| text.lines().find_map(|line| line.split_once('=').filter(|(name, _)| name.trim() == key)).map(|(_, v)| v.trim());
-        let meta = (|| {
-            Some(FolderMeta {
-                node: BrokerId::new(value("node.id")?.parse().ok()?)?,
-                cluster_id: value("cluster.id")?.to_owned(),
-                directory_id: value("directory.id").and_then(Uuid::parse).unwrap_or_default(),
-            })
-        })();
-        meta.map(Some).ok_or(FolderError::Malformed {
-            path,
-            what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it from a backup",
-        })
+        read_meta(&self.path)
     }
 
     /// Notes whose data it holds.
@@ -387,12 +370,28 @@ fn holds_segment(folder: &Path) -> bool {
     entries.any(|entry| entry.file_name().to_str().is_some_and(is_segment))
 }
 
-fn parse_line(line: &str) -> Option<(TopicPartition, Offset)> {
-    let mut words = line.split(' ');
-    let topic = TopicName::new(words.next()?).ok()?;
-    let partition = PartitionIndex::new(words.next()?.parse().ok()?)?;
-    let offset = Offset::new(words.next()?.trim().parse().ok()?)?;
-    Some((TopicPartition { topic, partition }, offset))
+/// Reads `meta.properties` in a data directory.
+pub(super) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, FolderError> {
+    let path = data.join(META);
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(io_at(&path)(error)),
+    };
+    let value =
+        |key: &str| text.lines().find_map(|line| line.split_once('=').filter(|(name, _)| name.trim() == key)).map(|(_, v)| v.trim());
+    check_version(value("version"), 1).map_err(io_at(&path))?;
+    let meta = (|| {
+        Some(FolderMeta {
+            node: BrokerId::new(value("node.id")?.parse().ok()?)?,
+            cluster_id: value("cluster.id")?.to_owned(),
+            directory_id: value("directory.id").and_then(Uuid::parse).unwrap_or_default(),
+        })
+    })();
+    meta.map(Some).ok_or(FolderError::Malformed {
+        path,
+        what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it from a backup",
+    })
 }
 
 #[cfg(test)]

@@ -16,8 +16,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use super::check::checksum_term;
 use super::{ReadError, ReadFrom};
-use crate::os::{MAPPINGS, ReadMap, Scarce, Uncached};
+use crate::os::{MAPPINGS, ReadMap, Scarce, Uncached, is_of_disk};
 
 /// Entries of `N` bytes: those in the file, then those in memory.
 #[derive(Debug)]
@@ -27,6 +28,10 @@ pub(super) struct IndexFile<const N: usize> {
     map: OnceLock<Arc<ReadMap>>,
     /// The last entry in the file, once it is known.
     last: Cell<Option<[u8; N]>>,
+    /// What [`checksum_of`] must give for the file. Only the transaction index has one: the others can be checked against their segment.
+    checksum: u64,
+    /// Whether the file was found to match it.
+    is_verified: Cell<bool>,
 }
 
 /// `.index`
@@ -38,6 +43,21 @@ pub(super) type TxnIndex = IndexFile<34>;
 
 /// Entries that wait in memory before they are written: about a page of offset index, for 2 MiB of log.
 const TAIL_ENTRIES: usize = 512;
+/// A transaction index of up to so many entries is verified again whenever it is mapped.
+const REVERIFIED_ENTRIES_MAX: usize = 4096;
+
+/// Reads an index file. A missing or unreadable one has no entries.
+pub(super) fn read_entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
+    match std::fs::read(path) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) || is_of_disk(&error) => Ok(Vec::new()),
+        read => Ok(read?.as_chunks().0.to_vec()),
+    }
+}
+
+/// The additive checksum of index entries, of which the first has position `first`.
+pub(super) fn checksum_of<const N: usize>(first: usize, entries: &[[u8; N]]) -> u64 {
+    (first as u64..).zip(entries).map(|(i, entry)| checksum_term(i, crc_fast::crc32_iscsi(entry))).fold(0, u64::wrapping_add)
+}
 
 /// All entries of an index, in order.
 pub(super) struct Entries<'a, const N: usize> {
@@ -47,14 +67,51 @@ pub(super) struct Entries<'a, const N: usize> {
 }
 
 impl<const N: usize> IndexFile<N> {
+    const HAS_CHECKSUM: bool = N == 34;
+
     /// The index whose file has `bytes_len` bytes.
     pub(super) fn new(bytes_len: u64) -> IndexFile<N> {
-        IndexFile { written: usize::try_from(bytes_len).unwrap_or(0) / N, tail: Vec::new(), map: OnceLock::new(), last: Cell::new(None) }
+        IndexFile {
+            written: usize::try_from(bytes_len).unwrap_or(0) / N,
+            tail: Vec::new(),
+            map: OnceLock::new(),
+            last: Cell::new(None),
+            checksum: 0,
+            is_verified: Cell::new(false),
+        }
     }
 
     /// How many entries there are.
     pub(super) fn count(&self) -> usize {
         self.written + self.tail.len()
+    }
+
+    pub(super) fn checksum(&self) -> u64 {
+        self.checksum
+    }
+
+    /// Sets the checksum of the first `count` entries. Later entries are taken as they are.
+    pub(super) fn expect_checksum(&mut self, count: usize, checksum: u64, path: impl FnOnce() -> PathBuf) -> io::Result<()> {
+        self.checksum = checksum.wrapping_add(if count < self.written { self.checksum_from(count, &path())? } else { 0 });
+        Ok(())
+    }
+
+    /// The checksum of the file's entries from the `first`th on.
+    fn checksum_from(&self, first: usize, path: &Path) -> io::Result<u64> {
+        Ok(checksum_of(first, read_entries::<N>(path)?.get(first..self.written).unwrap_or_default()))
+    }
+
+    /// Whether the file matches its checksum.
+    pub(super) fn is_intact(&self, path: impl FnOnce() -> PathBuf) -> io::Result<bool> {
+        if !self.is_verified.get() {
+            self.is_verified.set(self.checksum == if self.written == 0 { 0 } else { self.checksum_from(0, &path())? });
+        }
+        Ok(self.is_verified.get())
+    }
+
+    /// Drops all entries, and with them any mismatch with the checksum.
+    pub(super) fn clear(&mut self, path: &Path) -> io::Result<()> {
+        self.truncate(0, path).map(|()| self.checksum = 0)
     }
 
     /// How many of them are in the file.
@@ -118,6 +175,9 @@ impl<const N: usize> IndexFile<N> {
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         file.write_all_at(self.tail.as_flattened(), (self.written * N) as u64)?;
+        if Self::HAS_CHECKSUM {
+            self.checksum = self.checksum.wrapping_add(checksum_of(self.written, &self.tail));
+        }
         self.written += self.tail.len();
         self.last.set(self.tail.last().copied());
         self.tail = Vec::new();
@@ -140,8 +200,10 @@ impl<const N: usize> IndexFile<N> {
     pub(super) fn truncate(&mut self, count: usize, path: &Path) -> io::Result<()> {
         if count < self.written {
             self.unmap();
+            let dropped = if Self::HAS_CHECKSUM { self.checksum_from(count, path)? } else { 0 };
             OpenOptions::new().write(true).create(true).truncate(false).open(path)?.set_len((count * N) as u64)?;
             self.written = count;
+            self.checksum = self.checksum.wrapping_sub(dropped);
             self.last.set(None);
         }
         self.tail.truncate(count - self.written);
@@ -151,6 +213,7 @@ impl<const N: usize> IndexFile<N> {
     /// Gives back the mapping.
     pub(super) fn unmap(&mut self) {
         self.map = OnceLock::new();
+        *self.is_verified.get_mut() &= self.written > REVERIFIED_ENTRIES_MAX;
     }
 }
 
@@ -166,10 +229,10 @@ impl<const N: usize> Entries<'_, N> {
     }
 
     /// The `i`th.
-    pub(super) fn get(&self, i: usize) -> Option<&[u8; N]> {
+    pub(super) fn get(&self, i: usize) -> Option<[u8; N]> {
         match i.checked_sub(self.index.written) {
-            Some(in_tail) => self.index.tail.get(in_tail),
-            None => self.map.as_ref()?.written(self.index.written * N).as_chunks().0.get(i),
+            Some(in_tail) => self.index.tail.get(in_tail).copied(),
+            None => self.map.as_ref()?.entry(i),
         }
     }
 
@@ -178,13 +241,13 @@ impl<const N: usize> Entries<'_, N> {
         let (mut low, mut high) = (0, self.count());
         while low < high {
             let middle = low + (high - low) / 2;
-            if self.get(middle).is_some_and(&holds) { low = middle + 1 } else { high = middle }
+            if self.get(middle).as_ref().is_some_and(&holds) { low = middle + 1 } else { high = middle }
         }
         low
     }
 
     /// The last entry before the `i`th.
-    pub(super) fn before(&self, i: usize) -> Option<&[u8; N]> {
+    pub(super) fn before(&self, i: usize) -> Option<[u8; N]> {
         i.checked_sub(1).and_then(|i| self.get(i))
     }
 }
@@ -304,7 +367,7 @@ mod tests {
         let path = folder.path().join("0.index");
         let index = found(&path, 3);
         for (mappings, is_kept) in [(&NONE_LEFT, false), (&MAPPINGS, true)] {
-            assert_eq!(index.entries_within(mappings, || path.clone()).expect("maps").get(1), Some(&[1; 8]));
+            assert_eq!(index.entries_within(mappings, || path.clone()).expect("maps").get(1), Some([1; 8]));
             assert_eq!(index.map.get().is_some(), is_kept);
         }
     }
@@ -328,7 +391,7 @@ mod tests {
         index.write_exactly(&path).expect("writes");
         assert_eq!(std::fs::metadata(&path).expect("a file").len(), 70_002 * 8);
         assert_eq!(
-            index.entries(|| path.clone()).expect("maps").get(70_000).map(OffsetEntry::from_bytes).map(|e| e.relative),
+            index.entries(|| path.clone()).expect("maps").get(70_000).as_ref().map(OffsetEntry::from_bytes).map(|e| e.relative),
             Some(70_000)
         );
     }

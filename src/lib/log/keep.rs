@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::check::Flaw;
 use super::error::io_at;
-use super::index::AbortedTxn;
 use super::segment::{Kind, Segment};
 use super::{Log, LogError, ReadFrom};
 use crate::os::{Appender, DESCRIPTORS, WriteBack, remove_tree, write_file};
@@ -105,8 +105,14 @@ impl Log {
     pub fn housekeeping(&mut self, now: WallMs, high_watermark: Offset, retention: bool) -> Result<Housekeeping, LogError> {
         // Where somebody has deleted the file, what is appended would be acknowledged, and never read.
         if self.appender.as_ref().is_some_and(|appender| appender.file().is_deleted()) {
-            self.poison_by(&"its last segment was deleted");
+            self.active_mut().condemn(Flaw::Missing);
+            self.integrity.stage = super::RepairStage::Fetching;
+            if self.active_base() == self.end || self.roll(now).is_err() {
+                self.poison_by(&"its last segment was deleted");
+            }
         }
+        self.appender.iter_mut().for_each(Appender::check_length);
+        self.suspect_if_truncated();
         self.producers.settle(high_watermark);
         self.expire_producers(now);
         self.verifications.expire(now, self.config.producer_expiry_ms);
@@ -117,7 +123,11 @@ impl Log {
         // What cannot be written now (a full disk, most likely) is tried again, and must not keep old segments from going: they make room.
         let _ = self.roll_for_compaction(now);
         let _ = self.save_or_cool();
-        let mut removal = self.retain(now, high_watermark, retention)?;
+        let removal = self.retain(now, high_watermark, retention);
+        if self.integrity.is_manifest_stale {
+            self.save_manifest();
+        }
+        let mut removal = removal?;
         if !keeps_spare && let Some(spare) = self.spare_set_aside() {
             removal.get_or_insert_default().paths.push(spare);
         }
@@ -221,11 +231,20 @@ impl Log {
                 return Err(io_at(&*folder)(source));
             }
         }
-        self.remove_segments(gone).map(Some)
+        let removal = self.remove_segments(gone)?;
+        if self.integrity.has_partial_producers
+            && !self.needs_repair()
+            && let Err(error) = self.rebuild_producers(now)
+        {
+            self.poison_by(&error);
+        }
+        Ok(Some(removal))
     }
 
     /// Takes the first `count` segments out of the log. Where one cannot be renamed, it stays, with those behind it, and is tried again.
     fn remove_segments(&mut self, count: usize) -> Result<Removal, LogError> {
+        let kept_from = self.segment_end(count - 1);
+        self.withdraw(|manifest| manifest.segments.retain(|base, _| *base >= kept_from))?;
         let (mut paths, mut gone) = (Vec::new(), 0);
         for segment in self.segments.iter().take(count) {
             match set_aside(Kind::Log.path(&self.folder, segment.base)) {
@@ -267,6 +286,7 @@ impl Log {
         if moved {
             assert!(to <= self.end, "the start never passes the end");
             self.start = to;
+            self.integrity.is_manifest_stale = true;
             self.forget_epochs();
         }
         moved
@@ -285,12 +305,18 @@ impl Log {
         let folder = Arc::clone(&self.folder);
         let failed = |source| LogError::Io { path: folder.to_path_buf(), source };
         let noted = self.recovery_point.max(self.start);
+        self.withdraw(|manifest| {
+            manifest.truncate(to);
+            // A batch that contains `to` goes as a whole, and a new epoch may begin in its place.
+            manifest.end = manifest.epochs.iter().last().map_or(Offset::ZERO, |(_, start)| start);
+            manifest.epochs.truncate(manifest.end);
+        })?;
         self.cuts_count += 1;
         self.cut = Cut::Begun;
         if let Some(mut appender) = self.appender.take() {
             appender.cut_tail().map_err(failed)?;
         }
-        let kept_to = self.remove_from(self.segment_of(to) + 1).and_then(|()| self.truncate_active(to).map_err(failed));
+        let kept_to = self.remove_from(self.segment_of(to) + 1).and_then(|()| self.truncate_active(to, now).map_err(failed));
         // Also where it has failed: a follower that names an epoch of which it has nothing is told to cut where it ends already, again and again.
         self.epochs.truncate(self.end);
         let kept_to = kept_to?;
@@ -334,6 +360,8 @@ impl Log {
         self.recovery_point = self.recovery_point.min(self.end);
         self.sealed_end = self.sealed_end.min(self.segments.last().map_or(self.end, |active| active.base));
         self.cleaned_to = self.cleaned_to.min(self.end);
+        self.integrity.dense_from = self.integrity.dense_from.map(|from| from.min(self.end));
+        self.integrity.epochs_from = self.integrity.epochs_from.min(self.end);
     }
 
     /// Forgets everything; the log begins again at `at`, which is where its leader's does (Kafka's `truncateFullyAndStartAt`). Returns
@@ -343,8 +371,17 @@ impl Log {
     }
 
     /// Cuts the last segment before the batch that holds `to`. Gives the offset behind the last one that it keeps.
-    fn truncate_active(&mut self, to: Offset) -> io::Result<Option<Offset>> {
+    fn truncate_active(&mut self, to: Offset, now: WallMs) -> io::Result<Option<Offset>> {
         let folder = Arc::clone(&self.folder);
+        if self.active().health.damage.is_some() {
+            return self.truncate_damaged(to, now);
+        }
+        if self.active().health.is_unverified() {
+            // A damaged header would put the cut in the wrong place.
+            let end =
+                self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?.map_or(self.active().bytes_len, |cut| cut.end);
+            self.verify_read(to, self.segments.len() - 1, 0..end, ReadFrom::Disk).map_err(io::Error::other)?;
+        }
         let cut = self.active().find(to, &folder, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(cut) = cut {
             self.active_mut().cut(cut.position, &folder)?;
@@ -354,9 +391,31 @@ impl Log {
         self.active_mut().cut_indexes(&folder)
     }
 
+    /// Ends a damaged last segment at `to`. Its file stays as it is: the repair leaves out what lies behind.
+    fn truncate_damaged(&mut self, to: Offset, now: WallMs) -> io::Result<Option<Offset>> {
+        let (folder, base) = (Arc::clone(&self.folder), self.active_base());
+        let found = self.active().find(to, &folder, ReadFrom::Disk).ok().flatten();
+        let to = found.map_or(to, |cut| cut.base.min(to));
+        if to == base {
+            remove_segment(&folder, base).map_err(io::Error::other)?;
+            *self.active_mut() = Segment::empty(base, now);
+            self.ends_at_most(to);
+            return self.active().file(&folder).map(|_| None);
+        }
+        self.ends_at_most(to);
+        self.active_mut().health.digest = None;
+        self.active_mut().condemn(Flaw::Contents);
+        self.withdraw(|_| ()).map_err(io::Error::other)?;
+        Ok(Some(self.end))
+    }
+
     /// Empties the log, which begins again at `to`. Nothing is known of producers then. Returns whether the recovery point moved back.
     pub(super) fn truncate_whole(&mut self, to: Offset, now: WallMs) -> Result<bool, LogError> {
         let moved_back = to < self.recovery_point || to < self.start;
+        self.withdraw(|manifest| {
+            manifest.truncate(Offset::ZERO);
+            manifest.dense_from = None;
+        })?;
         self.appender = None;
         self.cuts_count += 1;
         self.cut = Cut::Begun;
@@ -365,6 +424,7 @@ impl Log {
         self.epochs = super::Epochs::default();
         self.segments.push(Segment::empty(to, now));
         (self.start, self.end, self.recovery_point, self.sealed_end, self.cleaned_to) = (to, to, to, to, to);
+        (self.integrity.dense_from, self.integrity.epochs_from, self.integrity.has_partial_producers) = (Some(to), to, false);
         if Offset::ZERO < to {
             // Its name is all that tells the next start where the log is.
             self.active().file(&folder).map_err(io_at(&*folder))?;
@@ -397,12 +457,7 @@ impl Log {
     /// Aborted transactions that end at `from` or behind are forgotten: they are found again, if they are still there.
     pub(super) fn forget_aborted(&mut self, from: Offset) -> io::Result<()> {
         let (folder, first) = (Arc::clone(&self.folder), self.segment_of(from));
-        for segment in self.segments.iter_mut().skip(first) {
-            let path = Kind::TxnIndex.path(&folder, segment.base);
-            let keep = segment.aborted.entries(|| path.clone())?.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
-            segment.aborted.truncate(keep, &path)?;
-        }
-        Ok(())
+        self.segments.iter_mut().skip(first).try_for_each(|segment| segment.forget_aborted(from, &folder))
     }
 }
 

@@ -5,18 +5,29 @@
 //! [`crate::os::PrefaultJob`], [`Removal`].
 
 mod append;
+mod audit;
+mod check;
+mod checkpoint;
 mod clean;
 mod compact;
 mod epochs;
 mod error;
 mod flush;
 mod folder;
+mod health;
 mod index;
 mod keep;
+mod manifest;
 mod open;
 mod pieces;
 mod producers;
 mod read;
+mod reconcile;
+mod refetch;
+mod repair;
+mod replay;
+mod scrub;
+mod scrub_indexes;
 mod segment;
 mod snapshot;
 mod spare;
@@ -34,16 +45,22 @@ use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records;
 
 pub use append::Appended;
+pub(crate) use audit::{accept_loss, audit, audit_data_folder, empty_batch, has_recorded_damage, recorded_start};
 pub use clean::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 pub use compact::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub use error::{AppendError, LogError, ReadError};
 pub use flush::{FlushJob, FlushedTo};
 pub use folder::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown, partition_of};
+pub(crate) use health::{DamageReport, RepairStage};
 pub use index::AbortedTxn;
 pub use keep::{Housekeeping, Removal, set_stray_aside};
+pub(crate) use manifest::MANIFEST;
 pub use open::{OpenAs, SWAP_ENDING, SWAP_LEFT, allow_gaps, gaps_end, is_too_far};
 pub use producers::{Marker, ProducerView};
 pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
+pub(crate) use refetch::{PeerRead, RepairSource};
+pub(crate) use repair::RepairError;
+pub(crate) use scrub::ScrubJob;
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
@@ -137,6 +154,7 @@ pub struct Log {
     synced_shape: Option<flush::Shape>,
     /// Bytes appended since the last producer snapshot.
     bytes_since_snapshot: u64,
+    integrity: health::Integrity,
 }
 
 impl Log {
@@ -248,6 +266,11 @@ impl Log {
 
     fn active_mut(&mut self) -> &mut Segment {
         self.segments.last_mut().expect("a log has a segment at all times")
+    }
+
+    /// The offset at which the `i`th segment ends.
+    fn segment_end(&self, i: usize) -> Offset {
+        self.segments.get(i + 1).map_or(self.end, |next| next.base)
     }
 
     /// The place in `segments` of the one that holds `offset`, or would.

@@ -6,6 +6,8 @@
 //! | died, the machine did not ([`Shutdown::ProcessDied`]) | what was written: the page cache has it | the batches behind the last index entry, with checksums: the last append may be torn |
 //! | lost power, or is not known | what lies below the recovery point | every batch of the segments above, with checksums |
 //!
+//! A segment that contradicts the manifest stays in the log, marked as damaged (`reconcile.rs`). The rest of this page is about the others.
+//!
 //! What is read ends at the first bytes that are no batch, and so does the log, unless that would lose whole batches of which there is no other
 //! copy ([`OpenAs::irreplaceable_to`]). Producers come from the newest snapshot and the headers behind it.
 //!
@@ -24,13 +26,16 @@ use std::sync::Arc;
 use super::append::{Gathered, marker_of};
 use super::compact::{COMPACTING, Step};
 use super::epochs::Epochs;
-use super::error::io_at;
+use super::error::{check_version, io_at};
 use super::flush::sync_segment;
-use super::index::AbortedTxn;
+use super::health::Integrity;
 use super::keep::Cut;
 use super::keep::remove_segment;
+use super::manifest::{MANIFEST, Manifest, StoredManifest};
 use super::pieces::Pieces;
 use super::producers::Producers;
+use super::repair::REPAIRING;
+use super::replay::{Replayed, replay_segment};
 use super::segment::{FileLens, Kind, Segment, Youngest};
 use super::spare::Spare;
 use super::txn::Verifications;
@@ -89,7 +94,7 @@ struct Listing {
     /// What an earlier run was about to delete, or had not finished.
     odd: Vec<PathBuf>,
     /// Segments of which only indexes are left over.
-    logless: Vec<Offset>,
+    logless: BTreeMap<Offset, FileLens>,
 }
 
 impl Listing {
@@ -159,7 +164,18 @@ impl Log {
         opened: OpenAs,
         now: WallMs,
     ) -> Result<Log, LogError> {
-        let listing = open_listing(&folder)?;
+        let stored = StoredManifest::read(&folder).map_err(io_at(folder.join(MANIFEST)))?;
+        let is_complete = opened.shutdown != Shutdown::PowerLost;
+        let (had_manifest, is_corrupt) = (!matches!(stored, StoredManifest::Absent), matches!(stored, StoredManifest::Corrupt));
+        let restored = Vec::from_iter((is_corrupt && is_complete).then(|| folder.join(MANIFEST)));
+        let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id);
+        // A checkpointed start beyond the committed offset is wrong, and is corrected below.
+        let deleted_to = Some(opened.log_start).filter(|start| opened.committed.is_none_or(|committed| *start <= committed));
+        let manifest =
+            manifest.map(|manifest| manifest.binding_after(opened.shutdown, opened.recovery_point, deleted_to.unwrap_or_default()));
+        let manifest = manifest.as_ref();
+        let opened = OpenAs { log_start: manifest.map_or(opened.log_start, |manifest| manifest.start.max(opened.log_start)), ..opened };
+        let listing = open_listing(&folder, manifest, opened.shutdown)?;
         if listing.segments.keys().chain([&opened.log_start]).any(|offset| OFFSET_MAX < offset.get()) {
             return Err(LogError::Malformed {
                 path: folder,
@@ -167,8 +183,7 @@ impl Log {
             });
         }
         open_metadata(&folder, topic_id)?;
-        let epochs = std::fs::read_to_string(folder.join(LEADER_EPOCHS)).ok().and_then(|text| Epochs::parse(&text));
-        let has_epochs = epochs.is_some();
+        let epochs = read_epochs(&folder)?;
         let mut segments: Vec<Segment> = listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
         if segments.is_empty() {
             segments.push(Segment::empty(opened.log_start, now));
@@ -186,7 +201,7 @@ impl Log {
             end: opened.log_start,
             recovery_point: opened.recovery_point,
             sealed_end: Offset::ZERO,
-            epochs: epochs.unwrap_or_default(),
+            epochs: epochs.clone().unwrap_or_default(),
             producers: Producers::default(),
             expired_at: WallMs::default(),
             verifications: Verifications::default(),
@@ -201,9 +216,12 @@ impl Log {
             last_flush: now,
             synced_shape: None,
             bytes_since_snapshot: 0,
+            integrity: Integrity { dense_from: manifest.and_then(|manifest| manifest.dense_from), restored, ..Integrity::default() },
         };
-        let mut noted = log.epochs.clone();
-        log.open_segments(opened, &listing)?;
+        log.reconcile_lengths(manifest, opened.shutdown).map_err(io_at(&*log.folder))?;
+        log.open_segments(opened, &listing, manifest, now)?;
+        manifest.into_iter().for_each(|manifest| log.reconcile_entries(manifest, now));
+        log.integrity.dense_from = Some(log.integrity.dense_from.map_or(log.end, |from| from.min(log.end)));
         log.start = opened.log_start.max(log.first_base());
         if log.end < log.start && opened.committed.is_some_and(|committed| committed <= log.end) {
             log.start = log.first_base();
@@ -217,25 +235,44 @@ impl Log {
             // The stop has synced the records of the active segment, too.
             log.recovery_point = log.end;
         }
-        let (start, end) = (log.start, log.end);
-        let is_learnt = !has_epochs && start < end;
-        if is_learnt {
-            log.open_epochs();
-        }
-        log.epochs.advance(start);
-        log.epochs.truncate(end);
-        noted.advance(start);
-        if log.epochs != noted {
-            let (path, text) = (log.folder.join(LEADER_EPOCHS), log.epochs.to_text().into_bytes());
-            even_if_full(write_file, &path, &text).map_err(io_at(path))?;
-        }
+        log.open_epoch_cache(epochs, manifest, opened.shutdown)?;
         log.open_producers(listing.snapshots, now)?;
         if log.snapshot_at.unwrap_or(log.first_base()) < log.active_base() && !log.producers.entries.is_empty() {
             // A roll was cut short, and what is known of producers would go with the segment before. On a full disk the next roll has to do.
             let _ = log.take_snapshot();
         }
+        if had_manifest {
+            // Entries that were ignored after a power cut must not bind the next start.
+            log.withdraw(|_| ())?;
+        }
+        log.integrity.is_manifest_stale = !had_manifest && log.end > Offset::ZERO;
         log.give_back_if_short(Offset::ZERO);
         Ok(log)
+    }
+
+    /// Completes the epoch cache, and rewrites its checkpoint if that differs.
+    fn open_epoch_cache(&mut self, checkpointed: Option<Epochs>, manifest: Option<&Manifest>, shutdown: Shutdown) -> Result<(), LogError> {
+        let (start, end) = (self.start, self.end);
+        if checkpointed.is_none() && start < end {
+            self.open_epochs();
+        }
+        if let Some(manifest) = manifest {
+            self.reconcile_epochs(manifest, checkpointed.as_ref().filter(|_| shutdown != Shutdown::PowerLost));
+        }
+        self.integrity.epochs_from = manifest.map_or(end, |manifest| manifest.epochs_from.min(end));
+        self.epochs.advance(start);
+        self.epochs.truncate(end);
+        let mut checkpointed = checkpointed.unwrap_or_default();
+        checkpointed.advance(start);
+        if self.epochs == checkpointed {
+            return Ok(());
+        }
+        let path = self.folder.join(LEADER_EPOCHS);
+        checkpointed.truncate(end);
+        if shutdown == Shutdown::Clean && manifest.is_some() && self.epochs != checkpointed {
+            self.integrity.restored.push(path.clone());
+        }
+        even_if_full(write_file, &path, self.epochs.to_text().as_bytes()).map_err(io_at(path))
     }
 
     /// Learns the epochs from all batches. A power cut may leave their file empty, and segments that are trusted were not read: the log would look
@@ -253,9 +290,16 @@ impl Log {
         self.epochs = epochs;
     }
 
-    fn open_segments(&mut self, opened: OpenAs, listing: &Listing) -> Result<(), LogError> {
+    fn open_segments(&mut self, opened: OpenAs, listing: &Listing, manifest: Option<&Manifest>, now: WallMs) -> Result<(), LogError> {
         let (mut i, mut unlisted, mut reindexing) = (0, None, listing.reindexing.clone());
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
+            if let Some(entry) =
+                manifest.and_then(|manifest| manifest.segments.get(&base)).filter(|_| self.segments[i].health.damage.is_some())
+            {
+                (self.end, i) = (entry.end, i + 1);
+                continue;
+            }
+            let file_len = self.segments[i].bytes_len;
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
             let indexed = listing.is_indexed(&self.folder, base);
@@ -280,9 +324,18 @@ impl Log {
             if let Some(from) = from {
                 let gaps_end = listing.gaps_end(&self.folder, base);
                 let Scanned { torn_at, has_unlisted_abort } = self.open_scan(i, from, gaps_end).map_err(io_at(&*self.folder))?;
+                if let Some(manifest) = manifest
+                    && self.reconcile_scan(i, file_len, manifest, opened.shutdown).map_err(io_at(&*self.folder))?
+                {
+                    i += 1;
+                    continue;
+                }
                 torn_at.map_or(Ok(()), |position| self.open_refuse_old_format(i, position))?;
                 if let Some(position) = torn_at.filter(|_| self.end < opened.irreplaceable_to) {
                     self.open_refuse_damage(i, position, listing)?;
+                }
+                if torn_at.is_some() && next != Some(self.end) && self.end < opened.committed.unwrap_or(opened.recovery_point) {
+                    self.quarantine_from(i, now);
                 }
                 if has_unlisted_abort {
                     unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
@@ -376,12 +429,16 @@ impl Log {
         let known = first.map(|first| read_snapshot(&folder, first.base)).transpose()?.flatten();
         let (mut producers, from) = known.map_or((Producers::default(), 0), |known| (known, *places.start()));
         for (i, segment) in self.segments.iter_mut().enumerate().take(places.end() + 1).skip(from) {
-            let (found, _) = replay_segment(segment, &folder, Offset::ZERO, &mut producers)?;
-            if places.contains(&i) {
+            let Replayed { aborted: found, is_partial, .. } = replay_segment(segment, &folder, Offset::ZERO, &mut producers)?;
+            if is_partial {
+                segment.health.suspect();
+            } else if places.contains(&i) {
                 // What is listed knows better where a transaction began: the marker of the one before may have been damaged.
                 let found = found.into_iter().map(|found| Ok(segment.aborted_at(found.last, &folder)?.unwrap_or(found)));
                 let found = found.collect::<io::Result<_>>()?;
-                segment.aborted.truncate(0, &Kind::TxnIndex.path(&folder, segment.base))?;
+                let path = Kind::TxnIndex.path(&folder, segment.base);
+                // Entries that are carried over stay subject to the old checksum.
+                if segment.aborted.count() == 0 { segment.aborted.clear(&path) } else { segment.aborted.truncate(0, &path) }?;
                 segment.add_aborted(found, &folder)?;
                 sync_segment(&folder, segment.base)?;
             }
@@ -421,7 +478,8 @@ impl Log {
             let header = batch.header();
             let leaps =
                 || gaps_end.is_some_and(|end| end.get() <= header.last_offset()) || is_too_far(header, position, segment.base.get());
-            if self.end.get() < header.base_offset && leaps() {
+            let is_dense = (is_read_whole || self.end > segment.base) && self.integrity.dense_from.is_some_and(|from| self.end >= from);
+            if self.end.get() < header.base_offset && (is_dense || leaps()) {
                 break;
             }
             if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
@@ -479,7 +537,7 @@ impl Log {
         snapshots.sort_unstable();
         while let Some(at) = snapshots.pop() {
             if (self.first_base()..=self.end).contains(&at)
-                && let Some(producers) = read_snapshot(&self.folder, at).map_err(io_at(&*self.folder))?
+                && let Some(producers) = read_snapshot(&self.folder, at).map_err(io_at(Kind::Snapshot.path(&self.folder, at)))?
             {
                 self.producers = producers;
                 self.snapshot_at = Some(at);
@@ -512,48 +570,14 @@ impl Log {
         }
         Ok(())
     }
-
-    fn replay_producers(&mut self, from: Offset) -> io::Result<()> {
-        // Also where nothing follows: after a power cut the index may know of what the log has lost.
-        self.forget_aborted(from)?;
-        if self.end <= from {
-            return Ok(());
-        }
-        let (first, active) = (self.segment_of(from), self.active_base());
-        for segment in self.segments.iter_mut().skip(first) {
-            let (found, bytes_len) = replay_segment(segment, &self.folder, from, &mut self.producers)?;
-            self.bytes_since_snapshot += bytes_len;
-            // A closed one may count as synced, and behind the next snapshot no start would look for what its index has lost.
-            let must_sync = !found.is_empty() && segment.base < active;
-            segment.add_aborted(found, &self.folder)?;
-            if must_sync {
-                sync_segment(&self.folder, segment.base)?;
-                sync_folder(&self.folder)?;
-            }
-        }
-        Ok(())
-    }
 }
 
-/// Shows the batches of a segment from offset `from` on to `producers`. Returns the transactions that were aborted there, and how many bytes
-/// were read.
-fn replay_segment(segment: &Segment, folder: &Path, from: Offset, producers: &mut Producers) -> io::Result<(Vec<AbortedTxn>, u64)> {
-    let mut found = Vec::new();
-    if segment.bytes_len == 0 {
-        return Ok((found, 0));
-    }
-    let file = LogFile::open(&Kind::Log.path(folder, segment.base))?;
-    let mut pieces = Pieces::new(&file, segment.bytes_len);
-    let begin = segment.position_before(from, folder)?;
-    let mut position = begin;
-    while let Ok(batch) = pieces.batch_at(position)? {
-        let header = batch.header();
-        position += header.total_len() as u64;
-        if from.get() <= header.last_offset() && 0 <= header.producer_id {
-            found.extend(producers.apply(header, marker_of(header, batch.bytes())));
-        }
-    }
-    Ok((found, position - begin))
+/// The epoch checkpoint, unless it is missing or malformed.
+pub(super) fn read_epochs(folder: &Path) -> Result<Option<Epochs>, LogError> {
+    let path = folder.join(LEADER_EPOCHS);
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    check_version(text.lines().next(), 0).map_err(io_at(path))?;
+    Ok(Epochs::parse(&text))
 }
 
 /// Whether a closed segment has its indexes. Whoever looks for a time passes over one whose index has none, which is right only where its records
@@ -572,8 +596,9 @@ fn first_header(file: &LogFile) -> io::Result<Option<BatchHeader>> {
 }
 
 /// The producers as of an offset, if their snapshot is there and whole.
-fn read_snapshot(folder: &Path, at: Offset) -> std::io::Result<Option<Producers>> {
-    Ok(read_if_sound(&Kind::Snapshot.path(folder, at))?.and_then(|bytes| snapshot::from_bytes(&bytes)))
+pub(super) fn read_snapshot(folder: &Path, at: Offset) -> std::io::Result<Option<Producers>> {
+    let bytes = read_if_sound(&Kind::Snapshot.path(folder, at))?.unwrap_or_default();
+    snapshot::check_version(&bytes).map(|()| snapshot::from_bytes(&bytes))
 }
 
 /// Whether the batch at `position` of a segment that begins at offset `segment_base` lies further behind that than indexes count, which is
@@ -610,15 +635,22 @@ pub const SWAP_LEFT: &str =
     "Apache Kafka stopped during compaction, and some records exist only in this file: start Kafka once on this directory";
 
 /// What is in the folder, without what an earlier run was about to delete.
-fn open_listing(folder: &Path) -> Result<Listing, LogError> {
+fn open_listing(folder: &Path, manifest: Option<&Manifest>, shutdown: Shutdown) -> Result<Listing, LogError> {
     if folder.is_symlink() && !folder.exists() {
         return Err(LogError::Malformed { path: folder.to_owned(), what: "broken symbolic link: restore its target or remove the link" });
     }
     std::fs::create_dir_all(folder).map_err(io_at(folder))?;
-    remove_tree(&folder.join(COMPACTING)).map_err(io_at(folder))?;
+    [COMPACTING, REPAIRING].iter().try_for_each(|work| remove_tree(&folder.join(work))).map_err(io_at(folder))?;
     let mut listing = read_listing(folder)?;
     listing.odd.drain(..).try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
-    listing.logless.drain(..).try_for_each(|base| remove_segment(folder, base))?;
+    if let Some(manifest) = manifest {
+        // A missing segment keeps its place and its transaction index.
+        let last = listing.segments.keys().next_back().copied();
+        for base in manifest.segments.keys().filter(|base| manifest.fixes_end(**base, last, shutdown)) {
+            listing.segments.entry(*base).or_insert_with(|| listing.logless.remove(base).unwrap_or_default());
+        }
+    }
+    listing.logless.keys().try_for_each(|base| remove_segment(folder, *base))?;
     Ok(listing)
 }
 
@@ -635,7 +667,7 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
         }
         let of_segment = files::of_segment(name);
         let replaced = [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
-        if replaced.is_some_and(|replaced| of_segment.is_some() || [PARTITION_METADATA, LEADER_EPOCHS].contains(&replaced)) {
+        if replaced.is_some_and(|replaced| of_segment.is_some() || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST].contains(&replaced)) {
             listing.odd.push(entry.path());
             continue;
         }
@@ -654,7 +686,7 @@ fn read_listing(folder: &Path) -> Result<Listing, LogError> {
             _ => (),
         }
     }
-    listing.logless = listing.segments.extract_if(.., |base, _| !Kind::Log.path(folder, *base).exists()).map(|(base, _)| base).collect();
+    listing.logless = listing.segments.extract_if(.., |base, _| !Kind::Log.path(folder, *base).exists()).collect();
     Ok(listing)
 }
 
@@ -672,7 +704,9 @@ pub(super) fn files_of(kind: Kind, folder: &Path) -> Result<Vec<Offset>, LogErro
 fn open_metadata(folder: &Path, topic_id: TopicId) -> Result<(), LogError> {
     let path = folder.join(PARTITION_METADATA);
     let text = format!("version: 0\ntopic_id: {topic_id}");
-    if std::fs::read_to_string(&path).is_ok_and(|known| known == text) {
+    let known = std::fs::read_to_string(&path).unwrap_or_default();
+    check_version(known.lines().next().and_then(|line| line.strip_prefix("version:")), 0).map_err(io_at(&path))?;
+    if known == text {
         return Ok(());
     }
     write_file(&path, text.as_bytes()).map_err(io_at(path))

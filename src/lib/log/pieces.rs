@@ -55,7 +55,11 @@ impl<'a> Pieces<'a> {
         if bytes_len <= left && held.is_none_or(|held| held < bytes_len) {
             self.piece.resize(left.min(bytes_len.max(PIECE_BYTES)), 0);
             self.piece_at = position;
-            self.file.read_at(position, &mut self.piece)?;
+            if self.file.read_at(position, &mut self.piece).is_err() {
+                // The bad sector may lie behind the bytes that are needed.
+                self.piece.truncate(bytes_len);
+                self.file.read_at(position, &mut self.piece).inspect_err(|_| self.piece.clear())?;
+            }
         }
         let at = position.checked_sub(self.piece_at).and_then(|at| usize::try_from(at).ok());
         Ok(at.and_then(|at| self.piece.get(at..)).unwrap_or(&[]))

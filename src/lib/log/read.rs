@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::check::Flaw;
+use super::health::VERIFIED_BYTES_MAX;
 use super::segment::{Found, Kind, Place, Segment};
 use super::{AbortedTxn, Log, ReadError};
 use crate::os::{FileSlice, LONG_READ_BYTES_MIN, Uncached};
@@ -84,6 +86,14 @@ impl Log {
 
     /// Where the batches lie. [`ReadError::OutOfRange`] where `from` is before the log's start or behind its end.
     pub fn read_within(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
+        self.read_verified(bounds).inspect_err(|error| {
+            if let ReadError::Io(error) = error {
+                self.segments[self.segment_of(bounds.from)].health.suspect_after(error);
+            }
+        })
+    }
+
+    fn read_verified(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
         debug_assert!(!self.has_gathered(), "only what is written can be read");
         let ReadBounds { mut from, bytes_max, first_batch_always, source, .. } = bounds;
         if from < self.start || self.end < from {
@@ -97,7 +107,15 @@ impl Log {
         if bytes_max == 0 && !first_batch_always {
             return none(true);
         }
-        let Some((mut i, mut first)) = self.first_batch(from..upper, source)? else { return none(false) };
+        let Some((mut i, mut first)) = self.first_batch(from..upper, source)? else {
+            // A damaged header can hide the batch.
+            let i = self.segment_of(from);
+            if self.segments[i].health.is_unverified() {
+                let end = self.segments[i].find(from, &self.folder, source)?.map_or(self.segments[i].bytes_len, |found| found.end);
+                self.verify_read(from, i, 0..end, source)?;
+            }
+            return none(false);
+        };
         let mut until = upper;
         if bounds.is_for_consumer && (self.config.topic.compact || from < self.cleaned_to) {
             (i, first) = self.behind_empty((i, first), upper, source)?;
@@ -105,14 +123,21 @@ impl Log {
             until = self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
         }
         let (segment, segment_end) = (&self.segments[i], self.segments.get(i + 1).map_or(self.end, |next| next.base));
-        let (to, is_limited) = if segment_end <= until && segment.bytes_len - first.position <= bytes_max as u64 {
+        let limit = if segment.health.is_unverified() { bytes_max.min(VERIFIED_BYTES_MAX) } else { bytes_max } as u64;
+        let (to, is_limited) = if let Some(damage) = &segment.health.damage {
+            let run_end = damage.run_at(first.base).map_or(first.end, |run| run.bytes.end);
+            let places = segment.places(first.end, &self.folder)?.read_from(source).up_to(run_end).map_while(|place| place.ok()?.found());
+            let last = places.take_while(|found| found.last < until && found.end - first.position <= limit).last().unwrap_or(first);
+            (last.end, last.last.next() < upper)
+        } else if segment_end <= until && segment.bytes_len - first.position <= limit {
             (segment.bytes_len, false)
         } else {
-            self.read_end(segment, &first, bytes_max as u64, until, source)?
+            self.read_end(segment, &first, limit, until, source)?
         };
         if (bytes_max as u64) < to - first.position && !first_batch_always {
             return none(true);
         }
+        self.verify_read(bounds.from, i, first.position..to, source)?;
         let give = if bounds.is_for_consumer { Segment::slice } else { Segment::lease };
         let slice = Some(give(segment, first.position, to, &self.folder)?);
         Ok(Batches { slice, from, has_more: is_limited || segment_end.min(until) < upper })
@@ -136,7 +161,9 @@ impl Log {
             return Ok(batch);
         }
         let (first, mut position, mut left) = (batch.0, batch.1.end, EMPTY_BATCHES_SKIPPED_MAX);
-        for (i, segment) in self.segments.iter().enumerate().skip(first).take_while(|(_, segment)| segment.base < upper) {
+        for (i, segment) in
+            self.segments.iter().enumerate().skip(first).take_while(|(_, segment)| segment.base < upper && segment.health.damage.is_none())
+        {
             for place in segment.places(std::mem::take(&mut position), &self.folder)?.read_from(source) {
                 let Some(found) = place?.found().filter(|found| found.last < upper) else { return Ok(batch) };
                 (batch, left) = ((i, found), left - 1);
@@ -187,6 +214,11 @@ impl Log {
     /// The first record at or after the log's start whose time is `at` or later; `None` where the first such lies at `upper` or behind.
     pub fn offset_for_time(&self, at: WallMs, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
         for segment in &self.segments[self.segment_of(self.start)..] {
+            if let Some(damage) = &segment.health.damage
+                && segment.known_youngest().is_none_or(|youngest| youngest.timestamp >= at.0)
+            {
+                return Err(segment.read_error(&damage.flaw));
+            }
             if segment.youngest(&self.folder)?.is_none_or(|youngest| youngest.timestamp < at.0) {
                 continue;
             }
@@ -216,6 +248,9 @@ impl Log {
         for (timestamp, segment) in claims {
             if Some((timestamp, Reverse(segment.base))) <= best.as_ref().map(rank) {
                 break;
+            }
+            if let Some(damage) = &segment.health.damage {
+                return Err(segment.read_error(&damage.flaw));
             }
             let mut found = self.first_of_time(segment, timestamp, source)?;
             if found.is_none() {
@@ -285,7 +320,8 @@ impl Log {
             ReadFrom::Memory => slice.to_vec_cached()?.ok_or(ReadError::OnDisk(Uncached::Slice(slice)))?,
             ReadFrom::Disk => slice.to_vec()?,
         };
-        let unpacked = BatchView::first(&bytes).and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
+        let batch = BatchView::first(&bytes).and_then(|batch| batch.check_crc().map(|()| batch)).inspect_err(|_| segment.health.suspect());
+        let unpacked = batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
         for record in unpacked.records() {
             let record = record.map_err(damaged)?;
             let (offset, timestamp) = (unpacked.offset_of(&record), unpacked.timestamp_of(&record));
@@ -316,12 +352,24 @@ impl Log {
     pub fn aborted(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
         let mut found: Vec<AbortedTxn> = Vec::new();
         for segment in &self.segments[self.segment_of(from)..] {
+            let damaged = || {
+                if segment.health.damage.is_none() {
+                    segment.health.suspect();
+                }
+                segment.read_error(&Flaw::Index(Kind::TxnIndex))
+            };
+            let is_wrong = segment.health.damage.as_ref().is_some_and(|damage| damage.flaw.file() == Kind::TxnIndex);
+            if is_wrong || !segment.aborted.is_intact(|| Kind::TxnIndex.path(&self.folder, segment.base))? {
+                return Err(damaged());
+            }
             let entries = segment.aborted.entries(|| Kind::TxnIndex.path(&self.folder, segment.base))?;
             let ended_before = entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
-            for aborted in (ended_before..entries.count()).filter_map(|i| entries.get(i)).map(AbortedTxn::from_bytes) {
+            for i in ended_before..entries.count() {
+                let aborted = AbortedTxn::from_bytes(&entries.get(i).ok_or_else(damaged)?);
                 // A compaction that was interrupted leaves some in two files.
                 let is_new = found.last().is_none_or(|before| before.last < aborted.last);
                 if is_new && aborted.first < to.get() {
+                    self.check_abort(&aborted)?;
                     found.push(aborted);
                 }
                 if to.get() <= aborted.last_stable {

@@ -8,7 +8,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 
+use super::check::digest_of;
 use super::error::ReadError;
+use super::health::Health;
 use super::index::{AbortedTxn, OffsetEntry, OffsetIndex, TimeEntry, TimeIndex, TxnIndex};
 use super::pieces::Pieces;
 use super::read::ReadFrom;
@@ -71,6 +73,7 @@ pub(super) struct Segment {
     pub(super) offsets: OffsetIndex,
     pub(super) times: TimeIndex,
     pub(super) aborted: TxnIndex,
+    pub(super) health: Health,
     /// Largest timestamp of the first batch: the age of a segment that is rolled by time counts from it.
     pub(super) first_timestamp: Option<i64>,
     /// Since when it has held records, to about a second: by our clock, not by a producer's, but for what a start finds.
@@ -153,6 +156,7 @@ impl Segment {
             offsets: OffsetIndex::new(lens.index),
             times: TimeIndex::new(lens.timeindex),
             aborted: TxnIndex::new(lens.txnindex),
+            health: Health::unverified(lens.log),
             first_timestamp: None,
             held_since: None,
             made,
@@ -170,7 +174,7 @@ impl Segment {
 
     /// A segment without anything in it.
     pub(super) fn empty(base: Offset, made: WallMs) -> Segment {
-        let segment = Segment::new(base, FileLens::default(), made);
+        let segment = Segment { health: Health::verified(Some(0)), ..Segment::new(base, FileLens::default(), made) };
         segment.youngest.get_or_init(|| None);
         segment
     }
@@ -194,7 +198,26 @@ impl Segment {
             return Ok(file);
         }
         let path = Kind::Log.path(folder, self.base);
-        if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_again(&path) }.map(Arc::new)
+        let file = if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_again(&path) };
+        if self.health.damage.is_none() {
+            match &file {
+                Ok(file) if file.is_shorter_than(self.bytes_len) => self.health.suspect(),
+                Ok(_) => (),
+                Err(error) => self.health.suspect_after(error),
+            }
+        }
+        file.map(Arc::new)
+    }
+
+    /// Makes the next read open the file by its name.
+    pub(super) fn forget_file(&mut self) {
+        self.cool();
+        self.lent = Weak::new();
+    }
+
+    /// Whether the batch at `offset` is found without reading the file.
+    pub(super) fn has_recent_at(&self, offset: Offset) -> bool {
+        self.recent.front().is_some_and(|oldest| oldest.base <= offset)
     }
 
     /// Lets go of the open file, which is closed with whoever has it last.
@@ -251,6 +274,7 @@ impl Segment {
         self.recent.push_back(Found { base, last, position, end: position + bytes_len });
         self.bytes_since_entry += bytes_len;
         self.bytes_len += bytes_len;
+        self.health.digest = self.health.digest.map(|digest| digest.wrapping_add(digest_of(batch)));
     }
 
     /// Where the batch of the last index entry begins, if it is there and whole; else 0.
@@ -272,15 +296,16 @@ impl Segment {
         // The entry of the batch at `position` itself is true as well, unless nothing is.
         let keep =
             if position == 0 { 0 } else { entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) <= position) };
-        let last = entries.before(keep).map(|entry| OffsetEntry::from_bytes(entry).relative);
+        let last = entries.before(keep).as_ref().map(|entry| OffsetEntry::from_bytes(entry).relative);
         let timed = self.times.entries(|| times.clone())?;
         let keep_times = last.map_or(0, |last| timed.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last));
-        let next = timed.get(keep_times).map(TimeEntry::from_bytes);
+        let next = timed.get(keep_times).as_ref().map(TimeEntry::from_bytes);
         drop((entries, timed));
         let next = next.map(|entry| Youngest { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
         let keep_times = keep_times + usize::from(next.map_or(Ok(false), is_true)?);
         self.offsets.truncate(keep, &index)?;
         self.times.truncate(keep_times, &times)?;
+        self.health.truncated(position);
         self.youngest = OnceLock::new();
         self.bytes_len = position;
         self.bytes_since_entry = 0;
@@ -306,6 +331,9 @@ impl Segment {
         self.given.set(self.given.get().min(position));
         leased.set(leased.get().min(position));
         self.bytes_found = self.bytes_found.min(position);
+        if position < self.bytes_len {
+            self.health.truncated(position);
+        }
         self.bytes_len = position;
         self.recent.clear();
         self.following.set(None);
@@ -386,10 +414,15 @@ impl Segment {
         if let Some(youngest) = self.youngest.get() {
             return Ok(*youngest);
         }
-        let last = self.times.last(|| Kind::TimeIndex.path(folder, self.base))?;
+        let last = self.times.last(|| Kind::TimeIndex.path(folder, self.base)).inspect_err(|error| self.health.suspect_after(error))?;
         let last = last.as_ref().map(TimeEntry::from_bytes).filter(|entry| 0 <= entry.timestamp);
         let youngest = last.map(|entry| Youngest { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
         Ok(*self.youngest.get_or_init(|| youngest))
+    }
+
+    /// The youngest record, if it is known without reading the time index.
+    pub(super) fn known_youngest(&self) -> Option<Youngest> {
+        self.youngest.get().copied().flatten()
     }
 
     /// Notes the youngest record, where a scan found it.
@@ -405,7 +438,17 @@ impl Segment {
     pub(super) fn aborted_at(&self, marker: i64, folder: &Path) -> io::Result<Option<AbortedTxn>> {
         let entries = self.aborted.entries(|| Kind::TxnIndex.path(folder, self.base))?;
         let found = entries.get(entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < marker));
-        Ok(found.map(AbortedTxn::from_bytes).filter(|found| found.last == marker))
+        Ok(found.as_ref().map(AbortedTxn::from_bytes).filter(|found| found.last == marker))
+    }
+
+    /// Drops the aborted transactions that end at `from` or later.
+    pub(super) fn forget_aborted(&mut self, from: Offset, folder: &Path) -> io::Result<()> {
+        let path = Kind::TxnIndex.path(folder, self.base);
+        if from <= self.base {
+            return self.aborted.clear(&path);
+        }
+        let keep = self.aborted.entries(|| path.clone())?.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
+        self.aborted.truncate(keep, &path)
     }
 
     /// Adds transactions to that index, and writes it.
@@ -418,6 +461,13 @@ impl Segment {
     /// Whether all of its records are from before that time, in milliseconds since 1970. They are deleted for it, so the index has not the last word:
     /// the batches behind its last entry are asked, too.
     pub(super) fn is_older_than(&self, time: i64, folder: &Path) -> io::Result<bool> {
+        if let Some(damage) = &self.health.damage {
+            let modified =
+                || std::fs::metadata(Kind::Log.path(folder, self.base)).and_then(|file| file.modified()).map_or(self.made, WallMs::from);
+            let newest = self.known_youngest().map_or_else(|| modified().max(self.made).0, |youngest| youngest.timestamp);
+            // The timestamp may have come from the damaged index.
+            return Ok(newest < time && damage.flaw.file() != Kind::TimeIndex);
+        }
         if time <= self.newest_time(folder)? {
             return Ok(false);
         }
@@ -476,7 +526,7 @@ impl Segment {
         let Ok(relative) = u32::try_from((offset - self.base).get()) else { return Ok(0) };
         let entries = self.offsets.entries(|| Kind::Index.path(folder, self.base))?;
         let after = entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative <= relative);
-        let position = entries.before(after).map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position));
+        let position = entries.before(after).as_ref().map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position));
         // A damaged entry is not to make the segment look as if it ended before.
         Ok(if position < self.bytes_len { position } else { 0 })
     }
@@ -485,14 +535,14 @@ impl Segment {
     pub(super) fn position_at_most(&self, position: u64, folder: &Path) -> io::Result<u64> {
         let entries = self.offsets.entries(|| Kind::Index.path(folder, self.base))?;
         let after = entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) <= position);
-        Ok(entries.before(after).map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position)))
+        Ok(entries.before(after).as_ref().map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position)))
     }
 
     /// An offset behind all batches before `position`, and not far from them; `None` where the index ends sooner.
     pub(super) fn offset_behind(&self, position: u64, folder: &Path) -> io::Result<Option<Offset>> {
         let entries = self.offsets.entries(|| Kind::Index.path(folder, self.base))?;
         let after = entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
-        Ok(entries.get(after).map(|entry| self.absolute(OffsetEntry::from_bytes(entry).relative)))
+        Ok(entries.get(after).as_ref().map(|entry| self.absolute(OffsetEntry::from_bytes(entry).relative)))
     }
 
     /// Where to begin to look for a record of time `at` or later.
@@ -501,8 +551,17 @@ impl Segment {
         self.offsets.check_at_hand(source, || Kind::Index.path(folder, self.base))?;
         let entries = self.times.entries(|| Kind::TimeIndex.path(folder, self.base))?;
         let after = entries.partition_point(|entry| TimeEntry::from_bytes(entry).timestamp < at.0);
-        let from = entries.before(after).map(|entry| self.absolute(TimeEntry::from_bytes(entry).relative));
-        Ok(from.map_or(Ok(0), |from| self.position_before(from, folder))?)
+        let Some(entry) = entries.before(after).as_ref().map(TimeEntry::from_bytes) else { return Ok(0) };
+        let offset = self.absolute(entry.relative);
+        if self.health.is_unverified() {
+            let position = self.find(offset, folder, source)?.map_or(self.bytes_len, |found| found.position);
+            let batch = self.places(position, folder)?.read_from(source).next().transpose()?;
+            if batch.is_none_or(|batch| batch.header.max_timestamp != entry.timestamp) {
+                self.health.suspect();
+                return Ok(0);
+            }
+        }
+        Ok(self.position_before(offset, folder)?)
     }
 
     /// The batches from `position` on, headers only.
@@ -512,6 +571,7 @@ impl Segment {
             file: self.file_for_now(folder)?,
             source: ReadFrom::Disk,
             position,
+            end: self.bytes_len,
             chunk: Vec::new(),
             chunk_at: 0,
             batch_bytes: 0,
@@ -520,7 +580,12 @@ impl Segment {
 
     /// The first batch that holds `offset` or a later one; `None` where the segment ends before.
     pub(super) fn find(&self, offset: Offset, folder: &Path, source: ReadFrom) -> Result<Option<Found>, ReadError> {
-        if self.recent.front().is_some_and(|oldest| oldest.base <= offset) {
+        if let Some(damage) = &self.health.damage {
+            let run = damage.run_at(offset.max(self.base)).ok_or_else(|| self.read_error(&damage.flaw))?;
+            let places = self.places(run.bytes.start, folder)?.read_from(source).up_to(run.bytes.end);
+            return places.first_reaching(offset);
+        }
+        if self.has_recent_at(offset) {
             return Ok(self.recent.get(self.recent.partition_point(|found| found.last < offset)).copied());
         }
         if let Some(following) = self.following.get().filter(|found| found.base <= offset && offset <= found.last) {
@@ -536,13 +601,7 @@ impl Segment {
     }
 
     fn find_from(&self, position: u64, offset: Offset, folder: &Path, source: ReadFrom) -> Result<Option<Found>, ReadError> {
-        for place in self.places(position, folder)?.read_from(source) {
-            let place = place?;
-            if offset.get() <= place.header.last_offset() {
-                return Ok(place.found());
-            }
-        }
-        Ok(None)
+        self.places(position, folder)?.read_from(source).first_reaching(offset)
     }
 
     /// A read ended before this batch.
@@ -606,6 +665,7 @@ pub(super) struct Places<'a> {
     file: Arc<LogFile>,
     source: ReadFrom,
     position: u64,
+    end: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
     /// How large the last batch was, or the next one is expected to be.
@@ -621,6 +681,17 @@ impl Places<'_> {
         Places { source, ..self }
     }
 
+    /// Stops at position `end`.
+    pub(super) fn up_to(self, end: u64) -> Self {
+        Places { end, ..self }
+    }
+
+    /// The first batch that holds `offset` or a later one.
+    fn first_reaching(mut self, offset: Offset) -> Result<Option<Found>, ReadError> {
+        let place = self.find(|place| !place.as_ref().is_ok_and(|place| place.header.last_offset() < offset.get()));
+        Ok(place.transpose()?.and_then(|place| place.found()))
+    }
+
     /// Expects batches like this one.
     pub(super) fn like(self, found: &Found) -> Self {
         Places { batch_bytes: found.end - found.position, ..self }
@@ -630,7 +701,7 @@ impl Places<'_> {
         let offset_in = |places: &Self| places.position.checked_sub(places.chunk_at).and_then(|at| usize::try_from(at).ok());
         let held = |places: &Self| offset_in(places).is_some_and(|at| at + HEADER_LEN <= places.chunk.len());
         if !held(self) {
-            let left = usize::try_from(self.segment.bytes_len - self.position).map_err(io::Error::other)?;
+            let left = usize::try_from(self.end - self.position).map_err(io::Error::other)?;
             self.chunk.resize(left.min(if self.batch_bytes < CHUNK_BYTES as u64 { CHUNK_BYTES } else { HEADER_LEN }), 0);
             self.chunk_at = self.position;
             if self.source == ReadFrom::Disk {
@@ -643,7 +714,7 @@ impl Places<'_> {
         let at = offset_in(self).unwrap_or(0);
         let damaged = |source| ReadError::Damaged { segment: self.segment.base, position: self.position, source };
         let header = BatchHeader::read(self.chunk.get(at..).unwrap_or(&[])).map_err(damaged)?;
-        if self.segment.bytes_len < self.position + header.total_len() as u64 {
+        if self.end < self.position + header.total_len() as u64 {
             return Err(damaged(RecordError::Truncated));
         }
         Ok(header)
@@ -654,7 +725,7 @@ impl Iterator for Places<'_> {
     type Item = Result<Place, ReadError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.segment.bytes_len <= self.position {
+        if self.end <= self.position {
             return None;
         }
         let position = self.position;
@@ -665,7 +736,12 @@ impl Iterator for Places<'_> {
                 Ok(place)
             }
             Err(error) => {
-                self.position = self.segment.bytes_len;
+                match &error {
+                    ReadError::Damaged { .. } => self.segment.health.suspect(),
+                    ReadError::Io(error) => self.segment.health.suspect_after(error),
+                    ReadError::OnDisk(_) | ReadError::OutOfRange { .. } => (),
+                }
+                self.position = self.end;
                 Err(error)
             }
         })

@@ -53,6 +53,19 @@ fn put_entry(bytes: &mut Vec<u8>, id: i64, producer: &Producer, batch: Option<&S
     bytes.extend_from_slice(&txn.map_or(-1, Offset::get).to_be_bytes());
 }
 
+/// Fails if the bytes are a snapshot in a newer format.
+pub(super) fn check_version(bytes: &[u8]) -> std::io::Result<()> {
+    match bytes {
+        [0, version @ 2..=u8::MAX, ..] => Err(super::error::newer_version(u32::from(*version), 1)),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the file exists and is damaged.
+pub(super) fn is_corrupt(path: &std::path::Path) -> bool {
+    std::fs::read(path).is_ok_and(|bytes| check_version(&bytes).is_ok() && from_bytes(&bytes).is_none())
+}
+
 /// Reads the file's bytes; `None` where they are damaged.
 pub(super) fn from_bytes(bytes: &[u8]) -> Option<Producers> {
     let head: &[u8; ENTRIES_AT] = bytes.first_chunk()?;

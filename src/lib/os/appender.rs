@@ -92,6 +92,8 @@ pub struct Appender {
     singles: u32,
     /// Whether the last append went through a window.
     by_window: bool,
+    /// See [`Appender::take_truncated`].
+    was_truncated: bool,
 }
 
 /// What an appender and its job share. The job holds the lock while it works: who waits for the lock waits for the window.
@@ -154,13 +156,12 @@ impl Window {
         self.start + self.map.len() as u64
     }
 
-    /// Copies as much of `bytes` to `at` as there is room for, and returns how much that was.
-    fn put(&mut self, at: u64, bytes: &[u8]) -> usize {
+    /// Copies as much of `bytes` to `at` as there is room for, and returns how much that was; `None` if the file no longer backs the window.
+    fn put(&mut self, at: u64, bytes: &[u8]) -> Option<usize> {
         let at = usize::try_from(at - self.start).expect("a window is smaller than memory");
         let room = self.map.get_mut(at..).unwrap_or_default();
         let len = room.len().min(bytes.len());
-        room[..len].copy_from_slice(&bytes[..len]);
-        len
+        super::sigbus::guarded(room.as_ptr_range(), || room[..len].copy_from_slice(&bytes[..len])).then_some(len)
     }
 }
 
@@ -232,6 +233,7 @@ impl Appender {
             appends: 0,
             singles: 0,
             by_window: false,
+            was_truncated: false,
         }
     }
 
@@ -248,6 +250,16 @@ impl Appender {
     /// Where the next append goes: all bytes before are published.
     pub fn end(&self) -> u64 {
         self.end
+    }
+
+    /// Whether the file was found truncated since the last call. Appends go on at their positions, behind a hole.
+    pub(crate) fn take_truncated(&mut self) -> bool {
+        std::mem::take(&mut self.was_truncated)
+    }
+
+    /// Looks for an external truncation. Must precede whatever extends the file, which would hide it.
+    pub(crate) fn check_length(&mut self) {
+        self.was_truncated |= self.file.is_shorter_than(self.end);
     }
 
     /// Whether the file may reach beyond its end: then [`Appender::cut_tail`] has something to do.
@@ -314,6 +326,7 @@ impl Appender {
         if end <= self.reserved {
             return Ok(());
         }
+        self.check_length();
         let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
         let (file, from) = (self.file.file.as_fd(), self.reserved.max(self.end));
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };
@@ -335,6 +348,9 @@ impl Appender {
     /// Allocates all that the file will hold, as [`LogFile::allocate_whole`] does: one wait for the disk in place of many. It is tried once
     /// until the file is cut.
     pub fn reserve_whole(&mut self, full: FullLen) {
+        if !self.is_whole {
+            self.check_length();
+        }
         if !std::mem::replace(&mut self.is_whole, true) && self.file.allocate_whole(self.reserved.max(self.end), full) {
             self.reserved = self.reserved.max(full.bytes_max);
         }
@@ -342,6 +358,7 @@ impl Appender {
 
     /// Writes parts that reach to `end`.
     fn append_pwrite(&mut self, parts: &[&[u8]], end: u64) -> io::Result<()> {
+        self.check_length();
         let write = |padding_len| {
             let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).chain(zeros(padding_len)).collect();
             write_all_at(&self.file, &mut slices, self.end)
@@ -367,7 +384,11 @@ impl Appender {
         for part in parts {
             let mut rest = *part;
             while !rest.is_empty() {
-                let copied = self.append_window(at)?.put(at, rest);
+                let Some(copied) = self.append_window(at)?.put(at, rest) else {
+                    self.was_truncated = true;
+                    self.cut_tail()?;
+                    return self.append_pwrite(parts, self.end + parts.iter().map(|part| part.len() as u64).sum::<u64>());
+                };
                 rest = rest.get(copied..).unwrap_or_default();
                 at += copied as u64;
             }
@@ -383,6 +404,7 @@ impl Appender {
             self.next = None;
         }
         if self.window.is_none() {
+            self.check_length();
             let end = self.window_end(at, self.window_bytes.min(INLINE_WINDOW_BYTES_MAX));
             self.window = Some(Window::open(&self.file, at, end)?);
             self.window_bytes = (self.window_bytes * 2).min(WINDOW_BYTES_MAX);
@@ -451,6 +473,7 @@ impl Appender {
         (self.reserved, self.is_whole) = (self.end, false);
         (self.pads_from, self.padded) = (self.pads_from.map(|_| self.end + UNPADDED_BYTES), self.end);
         let bytes_len = self.file.bytes_len()?;
+        self.was_truncated |= bytes_len < self.end;
         let left = bytes_len.saturating_sub(bytes_max).max(self.end);
         if left < bytes_len {
             self.file.set_bytes_len(left)?;

@@ -39,6 +39,23 @@ impl LogFile {
         OpenOptions::new().read(true).write(true).open(path).map(LogFile::of)
     }
 
+    /// Opens an existing file for reading only.
+    pub(crate) fn open_to_read(path: &Path) -> io::Result<LogFile> {
+        File::open(path).map(LogFile::of)
+    }
+
+    /// Whether the file has fewer than `bytes_len` bytes. Cheaper than `stat`; nothing else uses the file position.
+    pub(crate) fn is_shorter_than(&self, bytes_len: u64) -> bool {
+        io::Seek::seek(&mut &self.file, io::SeekFrom::End(0)).is_ok_and(|found| found < bytes_len)
+    }
+
+    /// Advises the kernel to drop these bytes from the page cache.
+    pub(crate) fn evict(&self, bytes: std::ops::Range<u64>) {
+        if let (Ok(from), Ok(len @ 1..)) = (i64::try_from(bytes.start), i64::try_from(bytes.end.saturating_sub(bytes.start))) {
+            let _ = nix::fcntl::posix_fadvise(&self.file, from, len, nix::fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+        }
+    }
+
     fn of(file: File) -> LogFile {
         LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0), _counted: DESCRIPTORS.hold() }
     }

@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use memmap2::{Mmap, MmapOptions};
 use nix::libc::mincore;
@@ -15,6 +16,7 @@ use super::scarce::{Held, MAPPINGS};
 #[derive(Debug)]
 pub struct ReadMap {
     map: Mmap,
+    has_faulted: AtomicBool,
     _counted: Held,
 }
 
@@ -26,7 +28,7 @@ impl ReadMap {
         // only by appending, and it never shortens them while a map exists: their owner drops the map before it cuts. Bytes past the
         // end of the file are never touched, because `written` takes the length that the owner knows to be in the file.
         let map = unsafe { MmapOptions::new().len(capacity.max(1)).map(&file)? };
-        Ok(ReadMap { map, _counted: MAPPINGS.hold() })
+        Ok(ReadMap { map, has_faulted: AtomicBool::new(false), _counted: MAPPINGS.hold() })
     }
 
     /// Brings the file at `path` to where maps of it find it, and blocks while the disk reads. To read it would not do: ZFS has another cache
@@ -50,6 +52,16 @@ impl ReadMap {
         // `PAGE_BYTES`.
         let done = unsafe { mincore(self.map.as_ptr().cast_mut().cast(), bytes_len, pages.as_mut_ptr()) };
         done != 0 || pages.iter().all(|page| page & 1 == 1)
+    }
+
+    /// Copies the `i`th entry of `N` bytes. Returns `None` from the moment the file turns out to be truncated or unreadable.
+    pub(crate) fn entry<const N: usize>(&self, i: usize) -> Option<[u8; N]> {
+        let (mapped, mut entry) = (self.map.as_chunks::<N>().0.get(i)?, [0; N]);
+        // SAFETY: the pointer comes from a reference. The read is volatile so that it stays inside the guard.
+        if !super::sigbus::guarded(mapped.as_ptr_range(), || entry = unsafe { std::ptr::read_volatile(mapped) }) {
+            self.has_faulted.store(true, Ordering::Relaxed);
+        }
+        (!self.has_faulted.load(Ordering::Relaxed)).then_some(entry)
     }
 
     /// The first `bytes_len` bytes, all of which the caller has seen written to the file. Fewer where the map is smaller.

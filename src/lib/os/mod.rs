@@ -12,6 +12,7 @@ mod map;
 mod memory;
 mod owner;
 mod scarce;
+mod sigbus;
 mod socket;
 mod space;
 

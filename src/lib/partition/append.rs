@@ -138,7 +138,7 @@ impl<O: Observer> Driver<O> {
 
     /// Starts waiting for the records below `upto`, which were in the log during `epoch`, to be committed.
     /// [`Observer::complete`] receives the outcome, possibly before this returns.
-    pub fn await_commit(&mut self, tick: Tick, ticket: Ticket, upto: Offset, epoch: LeaderEpoch, deadline: Tick) {
+    pub fn wait_for_commit(&mut self, tick: Tick, ticket: Ticket, upto: Offset, epoch: LeaderEpoch, deadline: Tick) {
         if self.log.is_none() {
             return self.observer.complete(ticket, Outcome::LeaderChanged);
         }

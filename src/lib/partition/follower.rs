@@ -80,7 +80,7 @@ pub enum CopyError {
 impl<O: Observer> Driver<O> {
     /// Returns the next fetch and the local log start offset; `None` unless this replica follows a leader.
     pub fn next_fetch(&self) -> Option<(CopyAsk, Offset)> {
-        let log = self.log.as_ref()?;
+        let log = self.log.as_ref().filter(|_| !self.is_paused_for_repair())?;
         Some((self.replica.copy_ask(log.latest_epoch())?, log.start()))
     }
 

@@ -17,6 +17,7 @@ mod metadata;
 #[cfg(test)]
 pub(crate) mod planted;
 mod read;
+mod repair;
 
 use std::io;
 use std::ops::Range;
@@ -42,7 +43,7 @@ pub(crate) trait Observer {
     fn wake_followers(&mut self);
     /// The next follower fetch must not skip this partition, but a delayed fetch need not return early.
     fn mark_changed_for_followers(&mut self);
-    /// A wait started by [`Driver::await_commit`] has ended.
+    /// A wait started by [`Driver::wait_for_commit`] has ended.
     fn complete(&mut self, ticket: Ticket, outcome: Outcome);
     /// The proposal must be sent to the controller, and the result passed to [`Driver::handle_isr_response`].
     fn propose_isr(&mut self, proposal: IsrProposal);

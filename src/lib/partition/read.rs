@@ -181,11 +181,13 @@ impl<O: Observer> Driver<O> {
         };
         let ReadAsk { bytes_max, first_batch_always, source, .. } = *params;
         let is_for_consumer = !matches!(params.by, Reader::Replica(_));
-        let batches = log.read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })?;
+        let batches = log
+            .read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })
+            .map_err(|error| log.retriable_if_repairable(error))?;
         (result.slice, result.has_more) = (batches.slice, batches.has_more);
         if params.isolation == Isolation::Committed {
             result.aborted = Some(match &result.slice {
-                Some(slice) => log.aborted_in(slice, batches.from, upper)?,
+                Some(slice) => log.aborted_in(slice, batches.from, upper).map_err(|error| log.retriable_if_repairable(error))?,
                 None => Vec::new(),
             });
         }
@@ -205,7 +207,9 @@ impl<O: Observer> Driver<O> {
     /// Returns at least one committed batch at or after `from`, on any replica; `None` at the high watermark.
     pub fn read_below_high_watermark(&mut self, from: Offset, bytes_max: usize) -> Result<Option<FileSlice>, PartitionReadError> {
         let log = self.readable_log()?;
-        let slice = log.read(from.max(log.start()), bytes_max, self.replica.high_watermark(), true)?;
+        let slice = log
+            .read(from.max(log.start()), bytes_max, self.replica.high_watermark(), true)
+            .map_err(|error| log.retriable_if_repairable(error))?;
         self.release_files(from);
         Ok(slice)
     }

@@ -107,6 +107,9 @@ pub struct Checks {
     /// What went wrong first.
     pub broken: Option<Violation>,
     pub scenarios: BTreeSet<Scenario>,
+    /// The replicas that have an unrepaired storage fault, and the offset below which it lies.
+    pub damaged: BTreeMap<(BrokerId, i32), Offset>,
+    pub repairs_count: usize,
 }
 
 impl Checks {
@@ -150,6 +153,7 @@ impl Checks {
 
     /// A replica's mark moved: what lies below it is for ever, and the same everywhere.
     pub fn mark_moved(&mut self, partition: i32, node: BrokerId, log: &Log, from: Offset, to: Offset) {
+        let from = self.damaged.get(&(node, partition)).map_or(from, |end| from.max(*end));
         for (offset, found) in records(log, from.max(log.start()), to) {
             let known = self.committed.entry((partition, offset)).or_insert_with(|| found.clone());
             if *known != found {

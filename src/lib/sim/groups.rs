@@ -147,7 +147,7 @@ pub fn keep(run: &mut Run, now: Now, bug: Option<Bug>) {
         },
     };
     let coordinator = run.coordinator.insert(coordinator);
-    if coordinator.groups.is_none() && coordinator.settled_at <= part.replica().high_watermark() {
+    if coordinator.groups.is_none() && coordinator.settled_at <= part.replica().high_watermark() && part.is_readable() {
         let rules = GroupRules { session_timeout_ms_min: SESSION_MS, new_member_join_timeout_ms: 1_000, ..GroupRules::default() };
         let mut groups = Groups::new(Arc::new(rules));
         if bug != Some(Bug::GroupsForgotten) {

@@ -4,6 +4,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `world.rs` | one run: time, the network, fault injection, and the final recovery phase |
+//! | `world/storage.rs` | damaged files, and their detection and repair |
 //! | `node.rs` | a simulated broker: quorum, metadata, controller, heartbeats |
 //! | `partition.rs` | request handling around the partition driver |
 //! | `groups.rs`, `transactions.rs` | request handling around the two coordinators |

@@ -18,6 +18,7 @@ use crate::partition::{
 };
 use crate::replica::{Acks, Assignment, CopyAsk, LogMarks, Outcome, Replica, ReplicaRules, Ticket};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
+use crate::wire::records::split_batches;
 
 /// The compacted partition that a producer writes keys and tombstones to.
 pub const KEYED_PARTITION: i32 = 4;
@@ -152,6 +153,19 @@ impl SimPartition {
         self.driver.log().expect("simulated partitions stay online")
     }
 
+    /// Whether a coordinator's replay would get through the log without meeting damage.
+    pub fn is_readable(&self) -> bool {
+        let (log, mut from) = (self.log(), self.log().start());
+        while !log.needs_repair()
+            && let Ok(Some(slice)) = log.read(from, usize::MAX, log.end(), true)
+        {
+            let bytes = slice.to_vec().expect("it was verified");
+            let last = split_batches(&bytes).flatten().last().and_then(|batch| Offset::new(batch.header().last_offset()));
+            from = last.expect("a read returns a batch").next();
+        }
+        !log.needs_repair()
+    }
+
     pub fn replica(&self) -> &Replica {
         self.driver.replica()
     }
@@ -240,7 +254,7 @@ impl SimPartition {
             if written.must_wait(request.params.acks) {
                 self.last_ticket += 1;
                 let ticket = Ticket(self.last_ticket);
-                self.driver.await_commit(tick, ticket, written.end(), written.epoch, tick.plus_ms(PRODUCE_TIMEOUT_MS));
+                self.driver.wait_for_commit(tick, ticket, written.end(), written.epoch, tick.plus_ms(PRODUCE_TIMEOUT_MS));
                 self.replicating.insert(ticket, (request, written));
             } else {
                 self.respond(request, &written, Outcome::Committed, around);
@@ -283,7 +297,14 @@ impl SimPartition {
             FetchResponse::Other(offsets.map_or(Heard::NotNow, |offsets| Heard::Range { start: offsets.log_start, end: offsets.log_end }))
         } else {
             let by = Reader::Replica(Copying { id, broker_epoch: Some(broker_epoch), log_start: Some(log_start), look: attempt });
-            response_of(self.driver().fetch(&ReadAsk { epoch, last_epoch: position.last_epoch, ..fetch_params(position.from, by) }))
+            match self.driver().fetch(&ReadAsk { epoch, last_epoch: position.last_epoch, ..fetch_params(position.from, by) }) {
+                Err(PartitionReadError::Read(ReadError::Io(_) | ReadError::Damaged { .. }))
+                    if around.checks.damaged.contains_key(&(self.me, self.index)) =>
+                {
+                    FetchResponse::Other(Heard::Failed)
+                }
+                result => response_of(result),
+            }
         };
         if attempt != Look::Again && matches!(&response, FetchResponse::Records { batches, .. } if batches.is_empty()) {
             self.delayed_fetches.push((request, around.now + FETCH_WAIT_MS));
@@ -317,6 +338,11 @@ impl SimPartition {
 
     /// Runs the compaction job that the previous call planned, then flushes closed segments and plans the next job.
     pub fn compact(&mut self, around: &Around<'_>) {
+        if around.checks.damaged.contains_key(&(self.me, self.index)) {
+            // A job that was planned before the fault may fail, but must not hide the damage.
+            let _ = self.compaction.take().map(|job| job.run(|segment| self.driver().apply_compaction(segment)));
+            return;
+        }
         if let Some(job) = self.compaction.take() {
             let is_intact = job.end() <= self.log().active_base();
             let result = job.run(|segment| self.driver().apply_compaction(segment));

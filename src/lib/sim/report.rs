@@ -73,6 +73,7 @@ impl Scenario {
 #[derive(Debug)]
 pub struct Summary {
     pub acked_count: usize,
+    pub repairs_count: usize,
     pub scenarios: BTreeSet<Scenario>,
     /// The hash of every event with its time and payload, if the run was traced.
     pub trace_hash: Option<u64>,

@@ -77,6 +77,21 @@ fn check_seeds(first: usize) {
 }
 
 #[test]
+fn storage_faults_are_repaired() {
+    let (mut failures, mut repairs_count) = (Vec::new(), 0);
+    for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
+        match catch_unwind(|| World::new(seed, None).with_storage_faults().run()) {
+            Ok(Ok(summary)) => repairs_count += summary.repairs_count,
+            Ok(Err(violation)) => failures.push(format!("KLOG_SIM_SEEDS={seed}: {violation}")),
+            Err(_) => failures.push(format!("KLOG_SIM_SEEDS={seed}: panic")),
+        }
+    }
+    eprintln!("{repairs_count} repairs");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(repairs_count >= 40 || seeds() != DEFAULT_SEEDS, "too few faults were injected");
+}
+
+#[test]
 fn a_seed_replays_the_same_trace() {
     let hash = |seed| World::new(seed, None).traced().run().expect("no violation").trace_hash;
     let first = hash(7);

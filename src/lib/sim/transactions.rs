@@ -72,7 +72,7 @@ fn keep(run: &mut Run, tick: Tick, around: &mut Around<'_>) {
         },
     };
     let coordinator = run.transactions.insert(coordinator);
-    if coordinator.transactions.is_none() && coordinator.settled_at <= part.replica().high_watermark() {
+    if coordinator.transactions.is_none() && coordinator.settled_at <= part.replica().high_watermark() && part.is_readable() {
         let mut transactions = Transactions::new(Arc::new(TxnRules::default()));
         replay(part.log(), &mut transactions);
         let mut effects = Vec::new();

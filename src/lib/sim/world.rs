@@ -1,5 +1,7 @@
 //! One run: time, the network, what goes wrong, and the calm at the end in which everything must be well again (I9).
 
+mod storage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
@@ -45,6 +47,7 @@ enum What {
     Poll { node: i32, life: u32 },
     Clients,
     Trouble,
+    Storage,
     Start { node: i32 },
     PeerGone { at: i32, peer: BrokerId },
     Heal,
@@ -82,6 +85,7 @@ pub struct World {
     trace: Option<DefaultHasher>,
     storm_ends: u64,
     calm: bool,
+    has_storage_faults: bool,
     /// Nodes whose logs lost something since they were last in every ISR.
     torn: BTreeSet<i32>,
     _folder: tempfile::TempDir,
@@ -151,6 +155,7 @@ impl World {
             expires_tombstones: min_in_sync == 1,
             trace: None,
             calm: false,
+            has_storage_faults: false,
             torn: BTreeSet::new(),
             _folder: folder,
         }
@@ -179,6 +184,7 @@ impl World {
             }
             let has_recovered = self.calm && matches!(what, What::Clients) && self.is_well();
             if has_recovered {
+                self.check_undamaged();
                 self.check_settled();
             } else if self.storm_ends + CALM_MS_MAX < now {
                 let state = self.state();
@@ -191,7 +197,12 @@ impl World {
             }
             if has_recovered {
                 let (scenarios, trace_hash) = (std::mem::take(&mut self.checks.scenarios), self.trace.as_ref().map(Hasher::finish));
-                return Ok(Summary { acked_count: self.checks.acked_count(), scenarios, trace_hash });
+                return Ok(Summary {
+                    acked_count: self.checks.acked_count(),
+                    repairs_count: self.checks.repairs_count,
+                    scenarios,
+                    trace_hash,
+                });
             }
         }
     }
@@ -220,6 +231,7 @@ impl World {
                 self.trouble();
             }
             What::Trouble => (),
+            What::Storage => self.storage_step(),
             What::Start { node } => self.start(node),
             What::PeerGone { peer, .. } if self.nodes[&peer.get()].run.is_some() => (),
             What::PeerGone { at, peer } => self.with(at, |it, around| it.peer_gone(peer, around)),
@@ -438,6 +450,7 @@ impl World {
         };
         match self.random.u32(0..112) {
             0..14 => self.kill(target),
+            14..20 | 100..107 if self.has_storage_faults => (),
             14..20 => self.lose_power(target),
             20..26 => self.lose_quorum_disk(target),
             26..28 => self.nodes.get(&node).expect("a node").disk.set_full(true),
@@ -610,6 +623,7 @@ impl World {
             && self.writers.iter().all(Writer::is_idle)
             && self.transactions_are_over()
             && self.group_is_well()
+            && self.checks.damaged.is_empty()
             && self.nodes.values().all(|node| node.run.is_some())
             && (0..PARTITIONS).all(partition_is_well)
     }

@@ -35,6 +35,7 @@ pub const VERB: Verb = Verb {
         ISOLATE,
         PARTITION,
         DELAY,
+        CORRUPT,
         HEAL,
         ADD,
         DECOMMISSION,
@@ -232,6 +233,24 @@ const DELAY: Verb = Verb {
     flags: &[plain("node", "N", "Node ID").required(), plain("ms", "MS", "Delay in milliseconds").required(), NAME],
     verbs: &[],
     run: Some(cluster::faults::delay),
+};
+
+const CORRUPT: Verb = Verb {
+    name: "corrupt",
+    about: "Corrupt a record batch on one node's disk",
+    more: "Changes one byte in the node's replica. The node detects the damage, leaves the ISR, repairs the segment from another \
+           replica and rejoins; see 'klog cluster logs'. If no other replica has the batch, its records are lost.",
+    examples: &[("klog cluster corrupt 1 orders", "Test that orders survives a bad disk on node 1")],
+    flags: &[
+        plain("node", "N", "Node ID").required(),
+        plain("topic", "TOPIC", "Topic name").required(),
+        one("partition", "N", "Partition to corrupt (default: the first with records on the node)").short('p'),
+        one("offset", "OFFSET", "Corrupt the batch at this offset (default: the oldest batch)").short('o'),
+        switch("yes", "Do not ask before corrupting the only replica").short('y'),
+        NAME,
+    ],
+    verbs: &[],
+    run: Some(cluster::faults::corrupt),
 };
 
 const HEAL: Verb = Verb {

@@ -42,8 +42,8 @@ pub const VERB: Verb = Verb {
         Verb {
             name: "repair",
             about: "Remove corrupt data from logs and keep every valid batch",
-            more: "If another broker has an in-sync replica, delete the partition directory instead: replication restores it without \
-                   gaps.\n\n\
+            more: "If another broker has an in-sync replica, start this broker instead: it repairs the log from that replica \
+                   without loss. This command accepts the loss of corrupt and missing records.\n\n\
                    Removed data is saved next to the segment as FILE.damaged-POSITION. Invalid indexes are deleted, and the broker \
                    rebuilds them at its next start. If the marker of an aborted transaction is corrupt, that transaction's records are \
                    removed too. A batch with a valid checksum is kept even if its records cannot be decoded; the command reports it and \

@@ -200,6 +200,10 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "partitions", HEADERS);
     let mut progress = talk.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
+    for problem in inspect::verify_data_folder(Path::new(text(matches, "folder").unwrap_or_default()))? {
+        talk.warn(problem.to_string());
+        problems_count += 1;
+    }
     for (done, partition) in (1..).zip(&partitions) {
         let verified = inspect::verify(partition).with_context(|| partition.folder.display().to_string());
         progress.set(done);
@@ -247,7 +251,7 @@ pub fn verify(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let folder = inspect::data_folder(Path::new(text(matches, "folder").unwrap_or_default()), &partitions);
     let hint = match DataFolder::is_in_use(&folder) {
         true => "a broker is using this directory, and writes in progress can look like corruption; verify again, or stop the broker first",
-        false => "run 'klog log repair' to remove corrupt data and keep the valid batches",
+        false => "start the broker to repair this from other replicas; if there are none, 'klog log repair' keeps the valid batches",
     };
     Err(found.hint(hint).into())
 }
@@ -279,7 +283,7 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             taken => Some(taken?),
         },
     };
-    let mut repaired = repair_all(&partitions, true)?;
+    let mut repaired = repair_all(path, &partitions, true)?;
     let is_needless = repaired.done.is_empty();
     if !dry && !is_needless {
         if !matches.get_flag("yes") && !talk.json {
@@ -291,7 +295,7 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("cannot remove .kafka_cleanshutdown"),
             Ok(()) | Err(_) => {}
         }
-        repaired = repair_all(&partitions, false)?;
+        repaired = repair_all(path, &partitions, false)?;
     }
     let mut report = Report::new(talk, "repairs", &["file", "what"]);
     for repair in repaired.done {
@@ -313,8 +317,8 @@ pub fn repair(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn repair_all(partitions: &[inspect::Partition], dry: bool) -> anyhow::Result<inspect::Repaired> {
-    let mut all = inspect::Repaired::default();
+fn repair_all(path: &Path, partitions: &[inspect::Partition], dry: bool) -> anyhow::Result<inspect::Repaired> {
+    let mut all = inspect::repair_data_folder(path, dry)?;
     for partition in partitions {
         let repaired = inspect::repair(partition, dry).with_context(|| partition.folder.display().to_string())?;
         all.done.extend(repaired.done);

@@ -4,8 +4,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
+
+use tokio::sync::Notify;
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::Supervisor;
@@ -21,12 +24,26 @@ pub struct Faults {
     notices: Arc<Notices>,
     errors: Mutex<Errors>,
     supervisor: Supervisor,
+    /// Notified when a read may have made a segment suspect.
+    pub(crate) suspected: Notify,
+    /// Counters since the start.
+    pub(crate) damaged_files: AtomicU64,
+    pub(crate) repaired_files: AtomicU64,
+    pub(crate) scrubbed_bytes: AtomicU64,
 }
 
 impl Faults {
     /// None so far; they will be told there.
     pub fn new(notices: Arc<Notices>) -> Faults {
-        Faults { notices, errors: Mutex::default(), supervisor: Supervisor::default() }
+        Faults {
+            notices,
+            errors: Mutex::default(),
+            supervisor: Supervisor::default(),
+            suspected: Notify::new(),
+            damaged_files: AtomicU64::new(0),
+            repaired_files: AtomicU64::new(0),
+            scrubbed_bytes: AtomicU64::new(0),
+        }
     }
 
     /// Handles panics of storage jobs.

@@ -4,6 +4,7 @@
 //! result. A panic under the lock takes the partition offline and stops the node.
 
 mod maintenance;
+mod repair;
 #[cfg(test)]
 mod tests;
 
@@ -140,7 +141,7 @@ impl Partition {
         driver.observer.last_ticket += 1;
         let ticket = Ticket(driver.observer.last_ticket);
         driver.observer.producers.insert(ticket, sender);
-        driver.await_commit(tick, ticket, upto, epoch, deadline);
+        driver.wait_for_commit(tick, ticket, upto, epoch, deadline);
         drop(driver);
         let until = tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
         async move {
@@ -229,7 +230,10 @@ impl Partition {
     pub fn look_up<R>(&self, query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
         let mut loads_count = 0;
         loop {
-            match self.with_log(|log| query(log, ReadFrom::after_loads(loads_count))).ok_or(PartitionReadError::Gone)? {
+            match self
+                .with_log(|log| query(log, ReadFrom::after_loads(loads_count)).map_err(|error| log.retriable_if_repairable(error)))
+                .ok_or(PartitionReadError::Gone)?
+            {
                 // If loading keeps failing, the last attempt reads the disk itself and returns the error.
                 Err(ReadError::OnDisk(missing)) => drop(missing.load()),
                 found => {

@@ -276,11 +276,11 @@ impl Partitions {
 
     /// A partition could not be read. Clients learn no more than that; the operator is told why.
     pub(crate) fn note_unreadable(&self, partition: &Partition, error: &std::io::Error) {
-        if error.kind() != std::io::ErrorKind::NotFound {
+        use std::io::ErrorKind::{NotFound, ResourceBusy, UnexpectedEof};
+        self.shared.faults.suspected.notify_one();
+        // The repair task logs damage, with the file and the offsets.
+        if !matches!(error.kind(), NotFound | ResourceBusy | UnexpectedEof) {
             self.shared.faults.failed(partition.tp(), Work::Read, error);
-        } else if self.shared.folder.check_in_place().is_ok() {
-            // That all of the folder is away is told otherwise, and passes.
-            self.shared.notices.log_once(&Notice::Vanished { folder: self.shared.folder.partition(partition.tp()) });
         }
     }
 
@@ -290,6 +290,7 @@ impl Partitions {
     pub fn open(&self, wanted: &Wanted<'_>, removed: &Deletions) -> Result<Lacking, PartitionsError> {
         self.shared.folder.check_maps()?;
         self.shared.folder.note_opening();
+        self.shared.folder.drop_outdated_manifests()?;
         let mut noted = self.shared.notes.read(&self.shared.notices)?;
         let sorted = self.sort_out(wanted, &noted, removed)?;
         self.shared.notes.forget_others(&mut noted, &sorted)?;
@@ -298,7 +299,11 @@ impl Partitions {
             let page_cache_lost = noted.shutdown == Shutdown::PowerLost;
             tracing::info!(target: "klog::broker", node, partitions, page_cache_lost, "recovering logs after an unclean shutdown");
         }
-        self.change(wanted, &noted)?;
+        match self.change(wanted, &noted) {
+            // New partitions can wait for space. The node has to run for a topic to be deleted.
+            Err(PartitionsError::Log(LogError::Io { source, .. })) if crate::os::is_out_of_room(&source) && self.has_opened(&sorted) => (),
+            changed => changed?,
+        }
         tracing::info!(target: "klog::broker", node, partitions, elapsed_ms = began.elapsed().as_millis() as u64, "loaded logs");
         self.find_wrong_starts(&noted)?;
         let short = self.find_short(wanted.image, &noted, &sorted);

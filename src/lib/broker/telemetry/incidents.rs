@@ -29,7 +29,7 @@ pub(crate) enum Incident {
     Controls { before: BrokerId, term: u64 },
     #[error("fenced broker {id}: {}", if *is_dead { "process exited" } else { "no heartbeat for broker.session.timeout.ms" })]
     Fenced { id: BrokerId, is_dead: bool },
-    #[error("removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms or lost its connection to the \
+    #[error("removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms, is damaged or lost its connection to the \
          leader", and_others(*others_count))]
     Lags { id: BrokerId, first: TopicPartition, others_count: usize },
     #[error("unclean leader election for {first}{}: committed records may be lost", and_others(*others_count))]

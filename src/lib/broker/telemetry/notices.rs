@@ -12,7 +12,7 @@ use tracing::Level;
 use crate::access::{AclOperation, Asker, ResourceKind};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::client::peer::Refused;
-use crate::log::FolderError;
+use crate::log::{DamageReport, FolderError};
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, INCIDENTS_UNSAID_MAX};
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
 use crate::wire::api::ApiKey;
@@ -72,8 +72,17 @@ pub(crate) enum Notice {
     NewerRecord { tp: TopicPartition, at: i64, version: i16 },
     #[error("the node is not ready: waiting for a majority of the voters and for registration with the controller{0}")]
     Waits(String),
-    #[error("{}: a log file is missing and reads fail: restore it. A restart rebuilds missing indexes but skips a missing segment", folder.display())]
-    Vanished { folder: PathBuf },
+    #[error("{} is damaged: {}", .0.file.display(), .0)]
+    Damaged(DamageReport),
+    #[error("repaired {}", file.display())]
+    Repaired { file: PathBuf },
+    #[error("{} was damaged; its contents were recovered from the partition's other files", file.display())]
+    Restored { file: PathBuf },
+    #[error("cannot repair {} yet: {why}; retrying", folder.display())]
+    RepairDelayed { folder: PathBuf, why: String },
+    #[error("no replica has a good copy of {}: {damage}. Reads of the damaged offsets fail. Restore the file from a backup, or stop \
+             the node and accept the loss with: klog log repair {}", damage.file.display(), folder.display())]
+    NoGoodCopy { damage: DamageReport, folder: PathBuf },
     #[error("{tp} cannot be {what}: {why}; the same error is not logged for other partitions")]
     Failed { tp: TopicPartition, what: Work, why: String },
     #[error("{what}: {why}; the same error is not logged for other files")]
@@ -125,7 +134,11 @@ impl Notice {
             Notice::SkippedRecords { .. } => (Level::ERROR, "coordinator_records_skipped"),
             Notice::NewerRecord { .. } => (Level::ERROR, "coordinator_load_failed"),
             Notice::Waits(_) => (Level::WARN, "waiting_for_quorum"),
-            Notice::Vanished { .. } => (Level::ERROR, "file_missing"),
+            Notice::Damaged(_) => (Level::ERROR, "file_damaged"),
+            Notice::Repaired { .. } => (Level::INFO, "file_repaired"),
+            Notice::Restored { .. } => (Level::WARN, "file_restored"),
+            Notice::RepairDelayed { .. } => (Level::WARN, "repair_delayed"),
+            Notice::NoGoodCopy { .. } => (Level::ERROR, "no_good_copy"),
             Notice::Failed { .. } => (Level::ERROR, "io_error"),
             Notice::FileFailed { .. } => (Level::ERROR, "io_error"),
             Notice::Poisoned { .. } => (Level::ERROR, "log_failed"),
@@ -159,6 +172,8 @@ pub(crate) enum Work {
 pub(crate) enum FileWork {
     #[error("cannot open or remove a partition (an unopened partition rejects writes and is retried every second)")]
     Follow,
+    #[error("cannot scrub a segment")]
+    Scrub,
     #[error("cannot delete log files")]
     Delete,
     #[error("cannot read records for a fetch")]

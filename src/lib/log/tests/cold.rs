@@ -31,6 +31,13 @@ fn reopened(folder: &Path, batches_count: i64, value: &[u8]) -> Log {
     open(folder, &config(&[]), CLEAN)
 }
 
+/// Like [`reopened`], once reads no longer verify what they return.
+fn scrubbed(folder: &Path, batches_count: i64, value: &[u8]) -> Log {
+    let mut log = reopened(folder, batches_count, value);
+    repair::scrub(&mut log);
+    log
+}
+
 /// With each of these files on the disk alone, the look-up names what it lacks, and finds `want` once that is loaded.
 fn check(kinds: &[Kind], want: i64, look_up: impl Fn(&Log) -> Result<i64, ReadError>) {
     let folder = tempfile::tempdir().expect("a folder");
@@ -74,7 +81,7 @@ fn a_look_up_by_offset_does_not_wait_for_the_disk() {
 #[test]
 fn a_long_read_ends_where_it_may_though_that_is_on_the_disk() {
     let folder = tempfile::tempdir().expect("a folder");
-    let log = reopened(folder.path(), 8000, &[1; 1000]);
+    let log = scrubbed(folder.path(), 8000, &[1; 1000]);
     for upper in (5000..5005).map(offset) {
         let whole = log.read(Offset::ZERO, usize::MAX, upper, true).expect("reads").expect("is there");
         evict(&Kind::Log.path(&log.folder, Offset::ZERO));
@@ -100,7 +107,7 @@ fn a_long_read_does_not_ask_the_disk_for_its_end_first() {
     const ON_DISK: u64 = 4 << 20;
     const BYTES_MAX: usize = 6 << 20;
     let folder = tempfile::tempdir().expect("a folder");
-    let log = reopened(folder.path(), 8000, &[1; 1000]);
+    let log = scrubbed(folder.path(), 8000, &[1; 1000]);
     let file = File::open(Kind::Log.path(&log.folder, Offset::ZERO)).expect("opens");
     file.sync_all().expect("syncs");
     let Batches { slice, has_more, .. } = loop {

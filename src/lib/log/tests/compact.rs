@@ -15,7 +15,7 @@ pub(super) fn small(folder: &Path, policy: &str) -> Log {
     open(folder, &small_config(policy), CLEAN)
 }
 
-fn small_config(policy: &str) -> Arc<LogConfig> {
+pub(super) fn small_config(policy: &str) -> Arc<LogConfig> {
     let set = [("cleanup.policy", policy), ("min.cleanable.dirty.ratio", "0"), ("index.interval.bytes", "100"), ("retention.ms", "1000")];
     let mut config = LogConfig::clone(&config(&set));
     config.topic.segment_bytes = SEGMENT_BYTES;
@@ -186,6 +186,7 @@ pub(super) fn crash_amid_exchange(mut log: Log, taken: usize) -> usize {
     let (mut steps_count, work, aside) = (0, log.folder().join(COMPACTING), log.folder().with_extension("aside"));
     let crash = |made: &mut Compacted| {
         let steps = made.steps(log.folder());
+        log.exchange_prepare(made)?;
         steps_count = steps.len();
         steps.into_iter().take(taken).try_for_each(|step| step.take())?;
         // A job that ends clears its folder away; a crash does not.
@@ -231,7 +232,11 @@ fn old_segments_go_also_where_the_start_after_a_crash_is_cut_short() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = three_to_be_merged(folder.path());
     let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
-    job.run(|made| made.steps(log.folder()).into_iter().take(4).try_for_each(|step| step.take()).map(|()| false)).expect("runs");
+    job.run(|made| {
+        log.exchange_prepare(made)?;
+        made.steps(log.folder()).into_iter().take(4).try_for_each(|step| step.take()).map(|()| false)
+    })
+    .expect("runs");
     let (synced, in_the_way) = (OpenAs { recovery_point: log.end(), ..DIED }, log.folder().join(format!("{:020}.index", 2)));
     drop(log);
     std::fs::remove_file(&in_the_way).and_then(|()| std::fs::create_dir(&in_the_way)).expect("makes");

@@ -6,7 +6,9 @@ mod disk;
 mod follower;
 mod gathered;
 mod golden;
+pub(crate) mod harm;
 mod model;
+pub(crate) mod repair;
 pub(crate) mod sound;
 mod spare;
 mod txn;
@@ -453,11 +455,15 @@ fn a_file_that_was_exchanged_for_a_shorter_one_is_not_used() {
 }
 
 #[test]
-fn appends_to_a_file_that_was_deleted_come_to_an_end() {
+fn appends_move_to_a_new_segment_if_the_file_was_deleted() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = open(folder.path(), &config(&[]), CLEAN);
     log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
     std::fs::remove_file(folder.path().join("t-0/00000000000000000000.log")).expect("removes");
+    log.housekeeping(NOW, log.end(), false).expect("keeps house");
+    log.append_as_leader(&batch(&[b"b"], NOW.0), epoch(0), NOW).expect("appends");
+    assert_eq!((log.active_base(), log.damage()[0].offsets.clone()), (offset(1), Some(offset(0)..offset(1))));
+    std::fs::remove_dir_all(log.folder()).expect("removes");
     log.housekeeping(NOW, log.end(), false).expect("keeps house");
     assert!(matches!(log.append_as_leader(&batch(&[b"b"], NOW.0), epoch(0), NOW), Err(AppendError::Poisoned)));
 }

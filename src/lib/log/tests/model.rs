@@ -132,6 +132,7 @@ impl Run {
             }
         }
         self.log = Some(open(self.folder.path(), &self.config, opened));
+        assert!(!self.log().needs_repair(), "no crash looks like damage");
     }
 
     fn check(&self) {

@@ -227,6 +227,7 @@ fn an_aborted_transaction_is_told_once() {
     }
     append(&mut log, &batch(&[b"later"], NOW.0)).expect("appends");
     let expected = log.aborted(Offset::ZERO, log.end()).expect("reads");
+    log.withdraw(|manifest| manifest.segments.clear()).expect("as a compaction does");
     drop(log);
     let index = |base: i64| folder.path().join(format!("t-0/{base:020}.txnindex"));
     let all: Vec<u8> = [0, 2, 4].iter().flat_map(|base| std::fs::read(index(*base)).expect("reads")).collect();

@@ -1,7 +1,7 @@
 //! Key 1, Fetch: versions 4-18, flexible from 12.
 //! Owns the shape of both messages; must never know what a broker does with them.
 
-use crate::types::Uuid;
+use crate::types::{Offset, TopicPartition, Uuid};
 use crate::wire::codec::{Records, message};
 
 message! {
@@ -102,5 +102,24 @@ message! {
         host: String => 16..,
         port: i32 => 16..,
         rack: Option<String> => 16..; null 16..,
+    }
+}
+
+/// The `replica_id` of a read for repair, on the inter-broker listener. It is Kafka's id for a debugging consumer.
+pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
+/// The `last_stable_offset` of a response to such a read, from a broker that has verified the batches.
+pub(crate) const VERIFIED_READ: i64 = -2;
+
+impl FetchRequest {
+    /// A read for repair, for versions 11 to 14.
+    pub(crate) fn for_repair(tp: &TopicPartition, topic_id: Uuid, from: Offset) -> FetchRequest {
+        let partition = RequestPartition {
+            partition: tp.partition.get(),
+            fetch_offset: from.get(),
+            partition_max_bytes: 1 << 20,
+            ..RequestPartition::default()
+        };
+        let topic = RequestTopic { topic: tp.topic.as_str().into(), topic_id, partitions: vec![partition] };
+        FetchRequest { replica_id: REPAIR_REPLICA_ID, topics: vec![topic], ..FetchRequest::default() }
     }
 }

@@ -1,13 +1,15 @@
-//! `klog cluster isolate`, `partition`, `delay` and `heal`: the network between nodes made worse and mended.
+//! `klog cluster isolate`, `partition`, `delay`, `corrupt` and `heal`: network and storage faults.
 
+use anyhow::Context as _;
 use clap::ArgMatches;
 use klog::cluster::{Cluster, ClusterError, ClusterState};
-use klog::types::BrokerId;
+use klog::inspect;
+use klog::types::{BrokerId, Offset, TopicPartition, visible};
 use serde_json::json;
 
 use super::{failure, home, node_id, node_ids, runtime};
 use crate::exit::Failure;
-use crate::flags::text;
+use crate::flags::{number, text};
 use crate::output::Talk;
 use crate::output::report::list_of;
 
@@ -48,6 +50,43 @@ pub fn delay(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let ms = ms
         .ok_or_else(|| Failure::usage(format!("invalid delay: expected a number of milliseconds up to {}", klog::cluster::DELAY_MS_MAX)))?;
     change(matches, talk, async |cluster| cluster.delay(id, ms))
+}
+
+/// Changes one byte in a node's replica of a topic.
+pub fn corrupt(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
+    let (id, topic) = (node_id(text(matches, "node").unwrap_or_default())?, text(matches, "topic").unwrap_or_default());
+    let (index, from) = (number::<u32>(matches, "partition")?, number::<u64>(matches, "offset")?.unwrap_or(0));
+    let home = home(matches)?;
+    let state = Cluster::peek(&home).map_err(failure)?;
+    let data = &state.node(id).map_err(failure)?.data;
+    let partitions = inspect::partitions(data).with_context(|| data.display().to_string())?;
+    let is_meant = |it: &&inspect::Partition| {
+        it.topic == topic && !it.segments.is_empty() && index.is_none_or(|index| index == it.number.unsigned_abs())
+    };
+    for partition in partitions.iter().filter(is_meant) {
+        let name = &partition.name;
+        if !state.nodes.iter().any(|node| node.id() != id && node.data.join(name).exists()) {
+            talk.confirm(&format!("Destroy a batch in the only replica of {name}?"), matches.get_flag("yes"))?;
+        }
+        let corrupted =
+            inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX)).with_context(|| partition.folder.display().to_string())?;
+        let Some(inspect::Corrupted { file, position, offset, .. }) = corrupted else { continue };
+        if let Some((tp, at)) = TopicPartition::parse(name).zip(Offset::new(offset)) {
+            // A node that does not respond finds the damage at its next start or scrub.
+            runtime()?.block_on(async { Some(Cluster::open(&home).await.ok()?.request_verification(id, &tp, at).await) });
+        }
+        if talk.json {
+            let (node, partition) = (id.get(), partition.number);
+            talk.object(
+                &json!({ "node": node, "topic": topic, "partition": partition, "offset": offset, "file": file, "position": position }),
+            )?;
+        } else {
+            talk.note(format!("corrupted the batch with offset {offset} of {name} on node {id}: byte {position} of {}", file.display()));
+        }
+        return Ok(());
+    }
+    let message = format!("node {id} has no matching records of topic '{}'", visible(topic));
+    Err(Failure::failed("no_records", message).hint("see its replicas and offsets with 'klog topic describe'").into())
 }
 
 /// Mends.

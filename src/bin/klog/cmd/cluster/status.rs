@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use klog::cluster::{Cluster, ClusterState, NodeStatus, Partitions, Role, State, Status};
+use klog::inspect::awaiting_repair;
 use serde_json::{Value, json};
 
 use super::{failure, home, runtime};
@@ -52,6 +53,12 @@ fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
     let shown = if talk.verbose { HEADERS.len() } else { HEADERS.len() - 1 };
     let rows = status.nodes.iter().map(|node| row(node).into_iter().take(shown).collect()).collect::<Vec<_>>();
     talk.table(&HEADERS[..shown], &rows)?;
+    for node in &status.nodes {
+        let (id, damaged) = (node.node.id(), awaiting_repair(&node.node.data));
+        if !damaged.is_empty() {
+            talk.warn(format!("node {id} has damaged records in {}; see 'klog cluster logs {id}'", list_of(&damaged)));
+        }
+    }
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
         let (name, brokers, all) = (&status.name, &status.brokers, count_of(all_count as u64, "partition"));
@@ -119,6 +126,7 @@ fn node_object(node: &NodeStatus) -> Value {
         "leader_of": node.leader_of, "in_sync": node.in_sync.map(|(synced, _)| synced), "replicas": node.in_sync.map(|(_, held)| held),
         "memory": node.memory, "disk": node.disk, "data": node.node.data, "log": node.node.log,
         "cut_from": node.cut_from.iter().map(|id| id.get()).collect::<Vec<_>>(), "hidden": node.hidden, "delay_ms": node.delay_ms,
+        "damaged": awaiting_repair(&node.node.data),
     })
 }
 

@@ -1,5 +1,7 @@
 //! Key 1, Fetch: finds where the batches lie; what is not there yet is waited for. No record byte is read here unless there are few.
 
+mod repair;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +25,8 @@ use crate::replica::Refusal;
 use crate::types::limits::LOADED_PARTITIONS_MAX;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
 use crate::wire::api::k01_fetch::{
-    FetchRequest, FetchResponse, RequestPartition, ResponseAbortedTransaction, ResponseCurrentLeader, ResponseDivergingEpoch,
-    ResponseNodeEndpoint, ResponsePartition, ResponseTopic,
+    FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseAbortedTransaction, ResponseCurrentLeader,
+    ResponseDivergingEpoch, ResponseNodeEndpoint, ResponsePartition, ResponseTopic,
 };
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
@@ -134,6 +136,12 @@ pub fn begin(
     out: &mut ResponseBuffer,
     _: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
+    if cx.inside && request.replica_id == REPAIR_REPLICA_ID {
+        let cx = Arc::clone(cx);
+        return Ok(Reply::Pending(Box::pin(
+            async move { Ok(responder.encode(&cx, WithRecords::from(repair::handle(&cx, request).await))) },
+        )));
+    }
     let version = responder.version;
     let by_id = TOPIC_ID_VERSION <= version;
     let now = cx.node.clock().tick();
@@ -339,10 +347,6 @@ impl Fetch {
         let read = partition.read(&ask);
         if let Err(PartitionReadError::Read(ReadError::Io(error))) = &read {
             self.cx.node.partitions.note_unreadable(partition, error);
-        }
-        // A follower would stay out of sync without a word from anybody.
-        if let Err(PartitionReadError::Read(error @ ReadError::Damaged { .. })) = &read {
-            self.cx.node.partitions.note_unreadable(partition, &std::io::Error::new(std::io::ErrorKind::InvalidData, error.to_string()));
         }
         if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
             if self.bytes_max / 2 < tried.bytes_len + tried.on_disk_len || LOADED_PARTITIONS_MAX <= tried.on_disk.len() {

@@ -165,8 +165,8 @@ impl OwnLog {
             let bytes = match self.partition.read_copy(at, READ_BYTES) {
                 Ok(Some(bytes)) => bytes,
                 Ok(None) => return Some(()),
-                Err(PartitionReadError::Read(error @ ReadError::Damaged { .. })) => {
-                    tell(error.to_string());
+                Err(PartitionReadError::Read(ReadError::Damaged { .. })) => {
+                    tell(format!("the batch at offset {at} is corrupt"));
                     return None;
                 }
                 Err(PartitionReadError::Read(ReadError::Io(error))) => {
@@ -179,7 +179,11 @@ impl OwnLog {
             // A read ends with whole batches.
             for batch in split_batches(&bytes) {
                 let batch = batch.and_then(|batch| batch.check_crc().map(|()| batch));
-                let batch = batch.map_err(|error| tell(format!("the batch at offset {at} is corrupt: {error}"))).ok()?;
+                let Ok(batch) = batch else {
+                    self.partition.with_log(|log| log.suspect(at..log.end()));
+                    self.has_failed_for_now.store(true, Ordering::SeqCst);
+                    return None;
+                };
                 visit(&batch).map_err(|error| tell(format!("cannot read the batch at offset {at}: {error}"))).ok()??;
                 at = at.max(Offset::new(batch.header().last_offset())?.next());
             }

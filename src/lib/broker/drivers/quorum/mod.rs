@@ -14,6 +14,7 @@ mod driver;
 mod entry;
 mod health;
 mod lifecycle;
+mod quarantine;
 mod roles;
 mod standstill;
 
@@ -117,7 +118,18 @@ impl QuorumHandle {
             heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
             seed: u64::from_le_bytes(seed),
         };
-        let quorum = Quorum::open(disk, quorum).map_err(|error| match error {
+        // Without this node the others must still be a majority.
+        let can_refetch = quorum.voters.iter().filter(|id| **id != config.node_id).count() >= 2;
+        let mut opened = Quorum::open(disk, quorum.clone());
+        if let Err(error @ (RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog)) = &opened
+            && can_refetch
+            && let Ok(kept) = quarantine::quarantine(data)
+        {
+            let (node, event, kept) = (config.node_id.get(), "file_damaged", kept.display());
+            tracing::error!(target: "klog::broker", node, %event, "{error}: moved it to {kept}; fetching the metadata from the other voters");
+            opened = Quorum::open(FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?, quorum);
+        }
+        let quorum = opened.map_err(|error| match error {
             RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog => {
                 StartError::DamagedQuorum { folder: data.join(QUORUM), error, has_others: config.has_other_voters() }
             }

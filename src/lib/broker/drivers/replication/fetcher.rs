@@ -14,6 +14,7 @@ use crate::broker::storage::partition::{Copied, CopyError, Heard, Partition};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::storage::replication::Inbox;
 use crate::client::peer::Lane;
+use crate::log::{AppendError, Log};
 use crate::types::{BrokerId, Clock as _, LeaderEpoch, Offset, Tick};
 use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
@@ -29,6 +30,8 @@ const FETCH_VERSION: i16 = 17;
 const LIST_OFFSETS_VERSION: i16 = 9;
 /// How long a fetch that waits for nothing may take.
 const FRESH_MAX: Duration = Duration::from_secs(2);
+/// How long the report of a corrupt batch may hold up the other partitions. Its response is not needed.
+const REPORT_MAX: Duration = Duration::from_millis(200);
 /// How long a waiting fetch may take to come back once it was let go, in milliseconds.
 const LET_GO_MS: u64 = 20;
 /// The first rest after a failure, in milliseconds; each further one is twice as long, up to `replica.fetch.backoff.ms`.
@@ -282,6 +285,14 @@ impl Fetcher {
                             followed.rest_ms = 0;
                         }
                         self.ask(key);
+                    }
+                    Err(CopyError::Append(AppendError::Damaged(_) | AppendError::NotNext { .. })) => {
+                        // This makes the leader verify the batch, and repair it if the damage is in its log.
+                        if let Some(end) = followed.partition.with_log(Log::end) {
+                            let read = self.replicator.read_from_peer(&followed.partition, self.leader, end);
+                            let _ = tokio::time::timeout(REPORT_MAX, read).await;
+                        }
+                        self.rest(key);
                     }
                     // A log that cannot be written or cut is tried again: there may be room on the disk by then.
                     Ok(Copied::Rest | Copied::AskRange) | Err(CopyError::Append(_)) => self.rest(key),

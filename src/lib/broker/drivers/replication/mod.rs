@@ -3,6 +3,8 @@
 
 mod fetcher;
 mod isr;
+mod repair;
+mod scrubber;
 mod session;
 
 use std::collections::BTreeSet;
@@ -35,6 +37,8 @@ impl Replicator {
     pub async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&self).maintain_isrs());
+        tasks.spawn(Arc::clone(&self).repair_replicas());
+        tasks.spawn(Arc::clone(&self).scrub_replicas());
         let (leaders, mut known) = (&self.partitions.replication().leaders, BTreeSet::new());
         loop {
             for (leader, inbox) in leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader)) {

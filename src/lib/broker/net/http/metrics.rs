@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use crate::broker::api::node::Node;
 use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
 use crate::group::{Committed, Listed};
+use crate::log::{Log, RepairStage};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::ApiKey;
 
@@ -18,6 +19,7 @@ pub fn page(node: &Arc<Node>) -> String {
     let mut page = Page::default();
     cluster(node, &mut page);
     partitions(node, &mut page);
+    damage(node, &mut page);
     groups(node, &mut page);
     node.meter.iter().for_each(|meter| requests(meter, &mut page));
     process(&mut page);
@@ -131,6 +133,21 @@ fn partitions(node: &Node, page: &mut Page) {
     page.add("kafka_topic_partition_in_sync_replica", "gauge", "Number of in-sync replicas.", in_sync);
     page.add("kafka_topic_partition_replicas", "gauge", "Number of assigned replicas.", replicas);
     page.add("kafka_log_log_size", "gauge", "Size of this node's replica in bytes.", sizes);
+}
+
+fn damage(node: &Node, page: &mut Page) {
+    let (table, faults) = (node.partitions.table(), node.partitions.faults());
+    let stages: Vec<RepairStage> = table.partitions().filter_map(|partition| partition.with_log(Log::repair_stage)?).collect();
+    let lost = stages.iter().filter(|stage| **stage == RepairStage::NoCopy).count();
+    page.gauge("klog_log_damaged_partitions", "Number of replicas on this node with damaged records.", stages.len() as f64);
+    page.gauge("klog_log_unrepairable_partitions", "Number of damaged replicas on this node for which no good copy exists.", lost as f64);
+    for (name, help, counter) in [
+        ("klog_log_damaged_files_total", "Partition files found damaged.", &faults.damaged_files),
+        ("klog_log_repaired_files_total", "Partition files repaired.", &faults.repaired_files),
+        ("klog_log_scrubbed_bytes_total", "Bytes verified by the background scrub.", &faults.scrubbed_bytes),
+    ] {
+        page.add(name, "counter", help, vec![(String::new(), counter.load(Ordering::Relaxed) as f64)]);
+    }
 }
 
 /// Positions of groups. How far they are behind is told where the partition has a replica here that is in sync: any other knows no end.

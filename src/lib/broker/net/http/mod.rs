@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use crate::broker::api::node::Node;
 use crate::broker::storage::disk::DiskState;
 use crate::controller::{Broker, ClusterImage};
+use crate::log::{Log, RepairStage};
 use crate::types::limits;
 
 use super::pending::{PendingConnection, PendingConnections};
@@ -118,10 +119,21 @@ impl Endpoints {
             DiskState::Failing => Some("the disk failed"),
             _ if node.quorum.is_cut_off() => Some("the node is isolated from the controller, or cannot apply metadata"),
             _ if !image.broker(node.id()).is_some_and(Broker::is_active) => Some("the node is fenced or shutting down"),
+            _ if self.is_repairing() => Some("the node is repairing a damaged replica"),
             DiskState::Good | DiskState::Faltering => {
                 (!self.has_caught_up(&image)).then_some("the node has not caught up with all its partitions yet")
             }
         }
+    }
+
+    /// Damage that no replica can repair does not count: taking the node out of service would only hide its intact records.
+    fn is_repairing(&self) -> bool {
+        let (faults, table) = (self.node.partitions.faults(), self.node.partitions.table());
+        // The counters spare a healthy node the partition locks, which a hanging disk may hold.
+        faults.damaged_files.load(Ordering::Relaxed) > faults.repaired_files.load(Ordering::Relaxed)
+            && table.partitions().any(|partition| {
+                matches!(partition.with_log(Log::repair_stage).flatten(), Some(RepairStage::Fetching | RepairStage::Waiting))
+            })
     }
 
     /// Whether the node is, or has been, in the ISR of all its partitions that have a leader. Replicas being added do not count.

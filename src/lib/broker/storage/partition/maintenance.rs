@@ -76,7 +76,11 @@ impl Partition {
             return Ok(false);
         }
         let (from, to) = (self.with_log(Log::cleaned_to), Some(job.end()));
-        job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment))?;
+        job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment)).inspect_err(|error| {
+            if let (LogError::Io { source, .. }, Some(end)) = (error, to) {
+                self.suspect_after(source, end);
+            }
+        })?;
         let reached = self.with_log(Log::cleaned_to);
         Ok(from < reached && reached < to)
     }

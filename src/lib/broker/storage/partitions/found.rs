@@ -46,6 +46,16 @@ impl Partitions {
         Ok(sorted)
     }
 
+    /// Whether every partition that the last run had is open.
+    pub(super) fn has_opened(&self, sorted: &Sorted) -> bool {
+        let table = self.table();
+        sorted
+            .here
+            .iter()
+            .chain(&sorted.missing)
+            .all(|tp| table.topic(tp.topic.as_str()).is_some_and(|topic| topic.partition(tp.partition.get()).is_some()))
+    }
+
     fn is_given(&self, image: &ClusterImage, tp: &TopicPartition) -> bool {
         let partition = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
         partition.is_some_and(|partition| partition.replicas.contains(&self.shared.me))
@@ -126,7 +136,8 @@ impl Partitions {
                 let is_unsure = noted.shutdown == Shutdown::PowerLost || now.isr.is_empty() || short.contains(&(topic.id, index));
                 if 1 < now.replicas.len()
                     && is_unsure
-                    && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)) == Some(Offset::ZERO)
+                    && now.replicas.contains(&self.shared.me)
+                    && opened.partition(index.get()).and_then(|opened| opened.with_log(Log::end)).is_none_or(|end| end == Offset::ZERO)
                 {
                     bare.push((topic.id, index));
                 }

@@ -1,0 +1,88 @@
+//! The background scrub: reads every segment of this broker in turn, at the rate of `log.scrub.bytes.per.second`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::broker::storage::partition::Partition;
+use crate::broker::storage::partitions::Partitions;
+use crate::broker::telemetry::notices::FileWork;
+use crate::config::{self, Scope, Value};
+use crate::log::ScrubJob;
+use crate::types::{Clock as _, Offset};
+
+use super::Replicator;
+
+/// The first pass waits for clients to reconnect and followers to catch up.
+const FIRST_PASS_AFTER: Duration = Duration::from_secs(2);
+/// The pause after a pass is this many times as long as the pass, within the bounds below.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_secs(24 * 3600);
+const STEP_BYTES_MAX: u64 = 8 << 20;
+/// A step counts as at least this much, for the files that it opens.
+const STEP_BYTES_MIN: u64 = 128 << 10;
+/// Bounds the time until a new rate applies.
+const STEP_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+impl Replicator {
+    /// Scrubs until dropped.
+    pub(super) async fn scrub_replicas(self: Arc<Self>) {
+        sleep(FIRST_PASS_AFTER).await;
+        loop {
+            let began = Instant::now();
+            let holding_records = |partitions: &Partitions| -> Vec<Arc<Partition>> {
+                partitions.table().partitions().filter(|it| it.with_log(|log| log.start() < log.end()) == Some(true)).cloned().collect()
+            };
+            for partition in self.partitions.spawn_blocking("log scrubbing", holding_records).await.unwrap_or_default() {
+                self.scrub_replica(&partition).await;
+            }
+            sleep((began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        }
+    }
+
+    /// Scrubs the segments that exist now: a busy log may grow faster than it is scrubbed.
+    async fn scrub_replica(&self, partition: &Arc<Partition>) -> Option<()> {
+        let (mut from, last) = (Offset::ZERO, partition.with_log(|log| log.active_base())?);
+        while from <= last {
+            let mut next = partition.with_log(|log| log.scrub_job(from))?;
+            from = next.as_ref()?.base().next();
+            while let Some(job) = next {
+                next = self.scrub_step(partition, job).await;
+            }
+        }
+        Some(())
+    }
+
+    /// Takes one throttled step, and returns the job unless it is over.
+    async fn scrub_step(&self, partition: &Arc<Partition>, mut job: ScrubJob) -> Option<ScrubJob> {
+        let (partition, now, rate) = (Arc::clone(partition), self.clock.wall(), self.scrub_rate()?);
+        let step = move |partitions: &Partitions| {
+            let bytes_len = job.step(rate.min(STEP_BYTES_MAX));
+            partitions.faults().scrubbed_bytes.fetch_add(bytes_len, Ordering::Relaxed);
+            if !job.is_done() {
+                return (Some(job), bytes_len);
+            }
+            // Files are not missing just because the whole directory is.
+            if partitions.folder().check_in_place().is_ok()
+                && let Some(Err(error)) = partition.with_log_for_repair(|log| log.scrubbed(job, now))
+            {
+                partitions.faults().file_failed(FileWork::Scrub, &error);
+            }
+            (None, bytes_len)
+        };
+        let (job, bytes_len) = self.partitions.spawn_blocking("log scrubbing", step).await?;
+        sleep(Duration::from_secs_f64(bytes_len.max(STEP_BYTES_MIN) as f64 / rate as f64).min(STEP_PAUSE_MAX)).await;
+        job
+    }
+
+    /// In bytes per second. `None` if scrubbing is disabled.
+    fn scrub_rate(&self) -> Option<u64> {
+        let key = config::key(Scope::Broker, "log.scrub.bytes.per.second").expect("the key is in the table");
+        let image = self.metadata.image();
+        let Some(Value::Number(rate @ 1..)) = self.metadata.layers(&image).broker(key) else { return None };
+        Some(rate.unsigned_abs())
+    }
+}

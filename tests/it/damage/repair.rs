@@ -1,0 +1,356 @@
+//! Damage to one replica's files is detected and repaired from the others, without an operator and without losing a record.
+
+#[path = "../../../src/lib/log/tests/harm.rs"]
+mod harm;
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use rdkafka::ClientConfig;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+
+use crate::cli_records::{check, klog, ok};
+use crate::monitor::{get, http_address};
+use crate::place::Place;
+use crate::support::{LONG, Node, until};
+use crate::trio::Nodes;
+
+/// Three nodes. Topic `t` has four segments, is trimmed to offset 10, and prefers node 1.
+struct Cluster {
+    place: Place,
+    /// Commands, and their output before any damage.
+    expected: Vec<(&'static str, String)>,
+}
+
+impl Cluster {
+    fn new() -> Cluster {
+        let place = Place::new();
+        let settings = "--set broker.session.timeout.ms=20000 --set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
+                        --set log.segment.bytes=1048576 --set log.cleaner.backoff.ms=100 --set log.retention.check.interval.ms=100";
+        place.cluster(&format!("up -d --port auto {settings}")).good();
+        place.words("topic create t --assign 1:2:3 -c min.insync.replicas=2").good();
+        let mut cluster = Cluster { place, expected: Vec::new() };
+        cluster.fill("t");
+        cluster.place.words("topic trim t -o 10 -y").good();
+        cluster.remember("consume t -e");
+        cluster
+    }
+
+    fn fill(&self, topic: &str) {
+        let lines: String = (0..400).map(|n| format!("{}:{n:09000}\n", n % 150)).collect();
+        fs::write(self.place.path("lines"), lines).unwrap();
+        self.place.words(&format!("produce {topic} -K: -X batch.size=16384 -l {}", self.place.path("lines").display())).good();
+    }
+
+    /// Adds topic `x` with a committed, an aborted and a committed transaction, and group `g` with a committed offset.
+    fn with_internal_topics(mut self) -> Cluster {
+        self.place.words("topic create x --assign 1:2:3").good();
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", self.place.status()["brokers"].as_str().unwrap()).set("transactional.id", "id");
+        let producer: BaseProducer = config.create().unwrap();
+        producer.init_transactions(LONG).unwrap();
+        for value in ["a", "b", "c"] {
+            producer.begin_transaction().unwrap();
+            producer.send(BaseRecord::to("x").key("k").payload(value)).map_err(|(error, _)| error).unwrap();
+            producer.flush(LONG).unwrap();
+            if value == "b" { producer.abort_transaction(LONG) } else { producer.commit_transaction(LONG) }.unwrap();
+        }
+        until("the last marker is written", LONG, || (self.place.words("consume x -e").stdout == "a\nc\n").then_some(()));
+        (20..23).for_each(|to| _ = self.place.words(&format!("group reset g -t t --to {to} -y")).good());
+        self.remember("consume x -e");
+        self.remember("group describe g");
+        self
+    }
+
+    fn remember(&mut self, words: &'static str) {
+        self.expected.push((words, self.place.words(words).good().stdout));
+    }
+
+    fn data(&self, node: i32) -> PathBuf {
+        self.place.clusters().join(format!("dev/node-{node}"))
+    }
+
+    fn segment(&self, node: i32, nth: usize) -> PathBuf {
+        harm::files_in(&self.data(node).join("t-0")).into_iter().filter(|file| file.extension() == Some("log".as_ref())).nth(nth).unwrap()
+    }
+
+    fn leader_of(&self, topic: &str) -> Option<i32> {
+        self.place.words(&format!("topic describe {topic} --no-headers")).stdout.split_whitespace().nth(2)?.parse().ok()
+    }
+
+    fn verifies(&self, path: &Path) -> bool {
+        self.place.command(&["log", "verify"]).arg(path).output().unwrap().status.success()
+    }
+
+    /// Damages a stopped node, which `log verify` must notice, and expects it to recover.
+    fn survives(&self, node: i32, what: &str, damage: impl FnOnce()) {
+        self.place.cluster(&format!("stop {node}")).good();
+        damage();
+        assert!(!self.verifies(&self.data(node)), "{what}: log verify finds nothing");
+        self.place.cluster(&format!("start {node}")).good();
+        self.recovers(&self.data(node), what);
+    }
+
+    /// Waits until `path` is intact and the preferred replicas lead. No command may succeed with a different output meanwhile.
+    fn recovers(&self, path: &Path, what: &str) {
+        until(what, LONG, || {
+            let is_repaired = self.verifies(path) && self.place.status()["under_replicated"] == 0;
+            self.place.cluster("elect");
+            let mut serves = self.leader_of("t") == Some(1);
+            for (words, expected) in &self.expected {
+                let output = self.place.command(&words.split(' ').collect::<Vec<_>>()).output().unwrap();
+                let is_same = output.stdout == expected.as_bytes();
+                // A group is also described while the end offset of its partition is unknown.
+                assert!(is_same || !output.status.success() || words.starts_with("group"), "{what}: '{words}' has a different output");
+                serves &= is_same;
+            }
+            (is_repaired && serves).then_some(())
+        });
+    }
+
+    /// The last record of each key in a replica's files.
+    fn last_records(&self, node: i32, partition: &str) -> Option<std::collections::BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)>> {
+        use std::ops::ControlFlow::Continue;
+        let mut last = std::collections::BTreeMap::new();
+        for segment in &klog::inspect::partitions(&self.data(node).join(partition)).ok()?.first()?.segments {
+            let scanned = klog::inspect::scan(&segment.path, |piece| {
+                if let klog::inspect::Piece::Batch(batch) = piece {
+                    let read = batch.records(|offset, _, record| {
+                        last.insert(record.key.unwrap().to_vec(), (offset, record.value.map(<[u8]>::to_vec)));
+                        Continue(())
+                    });
+                    read.unwrap();
+                }
+                Continue(())
+            });
+            scanned.ok()?;
+        }
+        Some(last)
+    }
+}
+
+fn write_at(path: &Path, position: u64, bytes: &[u8]) {
+    fs::File::options().write(true).open(path).unwrap().write_all_at(bytes, position).unwrap();
+}
+
+fn replace_in(path: &Path, old: &str, new: &str) {
+    let text = fs::read_to_string(path).unwrap();
+    assert!(text.contains(old), "{text}");
+    fs::write(path, text.replacen(old, new, 1)).unwrap();
+}
+
+#[test]
+fn damaged_segments_and_a_wrong_log_start_lose_no_record() {
+    let cluster = Cluster::new();
+    cluster.survives(1, "oldest segment removed", || fs::remove_file(cluster.segment(1, 0)).unwrap());
+    cluster.survives(1, "log start raised", || replace_in(&cluster.data(1).join("log-start-offset-checkpoint"), "t 0 10\n", "t 0 90\n"));
+    cluster.survives(1, "middle segment removed", || fs::remove_file(cluster.segment(1, 1)).unwrap());
+    cluster.survives(1, "middle segment emptied", || fs::write(cluster.segment(1, 1), "").unwrap());
+    cluster.survives(1, "byte changed", || write_at(&cluster.segment(1, 1), 500_000, b"X"));
+    cluster.place.cluster("stop 1").good();
+    assert!(cluster.place.words("consume t -e").good().stdout == cluster.expected[0].1);
+}
+
+#[test]
+fn damaged_commits_and_transaction_indexes_are_repaired() {
+    let cluster = Cluster::new().with_internal_topics();
+    let coordinator = cluster.leader_of("__consumer_offsets").unwrap();
+    let offsets = cluster.data(coordinator).join("__consumer_offsets-0/00000000000000000000.log");
+    cluster.survives(coordinator, "byte changed in the last commit", || write_at(&offsets, offsets.metadata().unwrap().len() - 20, b"?"));
+    let index = cluster.data(1).join("x-0/00000000000000000000.txnindex");
+    cluster.survives(1, "transaction index removed", || fs::remove_file(&index).unwrap());
+    cluster.survives(1, "first offset zeroed", || write_at(&index, 10, &[0; 8]));
+}
+
+#[test]
+fn all_replicas_damaged_in_different_places_repair_each_other() {
+    let cluster = Cluster::new();
+    cluster.place.cluster("down").good();
+    (1..=3).for_each(|node| _ = cluster.place.cluster(&format!("corrupt {node} t -o {}", 20 * node)).good());
+    cluster.place.cluster("up -d").good();
+    (1..=3).for_each(|node| cluster.recovers(&cluster.data(node), "each has what the others lack"));
+}
+
+#[test]
+fn damage_under_a_running_leader_is_repaired() {
+    let mut cluster = Cluster::new();
+    cluster.place.cluster("corrupt 1 nothing").bad(1, &["no matching records"]);
+    assert_eq!(cluster.place.cluster("corrupt 1 t -o 200 --json").good().json()["offset"], 200);
+    cluster.recovers(&cluster.data(1), "byte changed");
+    assert!(cluster.place.cluster("logs 1").good().stdout.contains("offsets 200 to 200 are affected"));
+    assert_eq!(harm::files_in(&cluster.data(1).join("t-0/quarantine")).len(), 1);
+
+    // Small appends go through a mapping, where a truncated file raises SIGBUS.
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", cluster.place.status()["brokers"].as_str().unwrap()).set("enable.idempotence", "true");
+    let producer: BaseProducer = config.create().unwrap();
+    for n in 0..20 {
+        if n == 15 {
+            fs::write(cluster.segment(1, 3), "").unwrap();
+        }
+        producer.send(BaseRecord::to("t").key("k").payload("more")).map_err(|(error, _)| error).unwrap();
+        producer.flush(LONG).unwrap();
+        cluster.expected[0].1.push_str("more\n");
+    }
+    cluster.recovers(&cluster.data(1), "active segment truncated");
+
+    let second = cluster.segment(1, 1);
+    fs::remove_file(cluster.segment(1, 0)).unwrap();
+    cluster.place.words("topic config set t retention.ms=1").good();
+    until("retention passes the removed segment", LONG, || (!second.exists()).then_some(()));
+}
+
+/// `KLOG_DAMAGE_SEEDS` sets how many seeds run. The log's own property test covers many more without a cluster.
+#[test]
+fn any_damage_to_any_file_of_one_replica_loses_no_record() {
+    const PARTITIONS: [&str; 5] = ["t-0", "c-0", "x-0", "__consumer_offsets-0", "__transaction_state-0"];
+    let cluster = Cluster::new().with_internal_topics();
+    cluster.place.words("topic create c --assign 1:2:3 -c cleanup.policy=compact").good();
+    cluster.fill("c");
+    let expected = PARTITIONS.map(|partition| until("the replica is read", LONG, || cluster.last_records(2, partition)));
+    for seed in 0..std::env::var("KLOG_DAMAGE_SEEDS").map_or(14, |count| count.parse().unwrap()) {
+        let mut rng = fastrand::Rng::with_seed(seed as u64);
+        cluster.place.cluster("stop 1").good();
+        let mut files = harm::files_in(&cluster.data(1).join([&PARTITIONS[..], &["", "klog-quorum"]].concat()[seed % 7]));
+        files.retain(|file| seed % 14 >= 5 || file.extension() == Some("log".as_ref()));
+        let file = rng.choice(files).unwrap();
+        let (original, what) = (fs::read(&file).unwrap(), format!("seed {seed}: {}", harm::harm(&file, &mut rng)));
+        let started = cluster.place.command(&["cluster", "start", "1"]).output().unwrap();
+        let is_newer = || cluster.place.words(&format!("log verify {}", cluster.data(1).display())).stderr.contains("newer version");
+        if !started.status.success() || is_newer() {
+            // A node guesses neither its identity nor a format.
+            assert!(
+                file.ends_with("meta.properties") || format!("{started:?}").contains("newer version") || is_newer(),
+                "{what}: {started:?}"
+            );
+            fs::write(&file, original).unwrap();
+            cluster.place.cluster("up -d").good();
+        }
+        cluster.recovers(&cluster.data(1), &what);
+        let has_all = |node| PARTITIONS.iter().zip(&expected).all(|(name, it)| cluster.last_records(node, name).as_ref() == Some(it));
+        until(&what, LONG, || (1..=3).all(has_all).then_some(()));
+    }
+}
+
+#[test]
+fn status_shows_damage_until_the_good_copy_is_back() {
+    let place = Place::with_nodes(3);
+    place.words("topic create t --assign 1:2").good();
+    fs::write(place.path("line"), "a").unwrap();
+    place.words(&format!("produce t -l {}", place.path("line").display())).good();
+    place.cluster("stop 2").good();
+    place.cluster("corrupt 1 t").good();
+    until("it is shown", LONG, || place.cluster("status").stderr.contains("node 1 has damaged records in t-0").then_some(()));
+    assert_eq!(place.status()["nodes"][0]["damaged"][0], "t-0");
+    place.cluster("start 2").good();
+    until("it is repaired", LONG, || place.status()["nodes"][0]["damaged"][0].is_null().then_some(()));
+    assert_eq!(place.words("consume t -e").good().stdout, "a\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_not_ready_while_it_waits_for_a_good_copy() {
+    let (mut nodes, place) = (Nodes::prepare(3, &[], "127.0.0.1"), Place::new());
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.begin(1..=3).await;
+    let (address, http) = (nodes.server(1).address(), nodes.server(1).http_address().unwrap().to_string());
+    fs::write(place.path("line"), "a").unwrap();
+    place.words(&format!("topic create t --assign 1:2 -b {address}")).good();
+    place.words(&format!("produce t -b {address} -l {}", place.path("line").display())).good();
+    nodes.stop(2).await;
+    // Nothing reads the partition, so only the scrub can find this.
+    write_at(&nodes.data(1).join("t-0/00000000000000000000.log"), 30, b"???");
+    until("it is not ready", LONG, || get(&http, "/readyz").1.contains("repairing a damaged replica").then_some(()));
+    assert!(get(&http, "/metrics").1.contains("klog_log_damaged_partitions 1\n"));
+    nodes.open(2).await;
+    until("it is repaired", LONG, || get(&http, "/metrics").1.contains("klog_log_repaired_files_total 1\n").then_some(()));
+    until("it is ready", LONG, || (get(&http, "/readyz").0 == 200).then_some(()));
+    nodes.stop_all().await;
+}
+
+/// The directory of a stopped single node whose topic `t` has the keys 0 to 8, three in a segment.
+fn single_node() -> tempfile::TempDir {
+    let data = tempfile::tempdir().unwrap();
+    let mut node = Node::open(data.path(), &["--set", "log.segment.bytes=1048576"]);
+    (0..9).for_each(|key| drop(ok(&node, &["produce", "t", "-k", &key.to_string()], &[b'x'; 300_000])));
+    node.stop();
+    data
+}
+
+#[test]
+fn without_a_good_copy_the_rest_is_served_until_the_loss_is_accepted() {
+    for (base, intact, left) in [(0, "3", "345678"), (3, "6", "012678"), (6, "0", "012345")] {
+        let data = single_node();
+        let (folder, name) = (data.path().join("t-0"), format!("{base:020}.log"));
+        fs::remove_file(folder.join(&name)).unwrap();
+        let mut node = Node::open(data.path(), &["--http", "127.0.0.1:0"]);
+        node.has_said(&format!("{name}: the file is missing; offsets {base} to {} are affected", base + 2));
+        node.has_said(&format!("accept the loss with: klog log repair {}", folder.display()));
+        assert!(get(&http_address(&node), "/metrics").1.contains("klog_log_unrepairable_partitions 1\n"));
+        assert_eq!(get(&http_address(&node), "/readyz").0, 200);
+        assert!(!klog(&node, &["consume", "t", "-e"], b"").status.success());
+        check(&node, &["consume", "t", "-o", intact, "-c", "1", "-f", "%k"], intact);
+        node.stop();
+        Place::new().words(&format!("log repair -y {}", folder.display())).good();
+        let node = Node::open(data.path(), &[]);
+        check(&node, &["consume", "t", "-e", "-f", "%k"], left);
+        ok(&node, &["produce", "t"], b"new\n");
+        check(&node, &["consume", "t", "-e", "-o", "-1", "-f", "%o"], "9");
+        assert_eq!(node.warnings(), "");
+    }
+}
+
+#[test]
+fn a_file_from_a_newer_version_is_reported_and_left_alone() {
+    let (data, place) = (single_node(), Place::new());
+    let manifest = format!("klog-manifest 9\ncrc32c {}\n", crc_fast::crc32_iscsi(b"klog-manifest 9\n"));
+    for (name, newer) in [
+        ("meta.properties", "version=9\n"),
+        ("log-start-offset-checkpoint", "9\n0\n"),
+        ("t-0/leader-epoch-checkpoint", "9\n0\n"),
+        ("t-0/00000000000000000009.snapshot", "\0\x09 and more"),
+        ("t-0/klog-manifest", &manifest),
+    ] {
+        let path = data.path().join(name);
+        let original = fs::read(&path).unwrap();
+        fs::write(&path, newer).unwrap();
+        for command in ["log verify", "log repair -y", "serve --listen 127.0.0.1:0 --data"] {
+            place.words(&format!("{command} {}", data.path().display())).bad(1, &["newer version", name.rsplit('/').next().unwrap()]);
+        }
+        assert_eq!(fs::read_to_string(&path).unwrap(), newer);
+        fs::write(&path, original).unwrap();
+    }
+}
+
+/// An older broker rewrites the checkpoints without checksums, and changes segments without updating the manifest.
+#[test]
+fn a_manifest_from_before_a_downgrade_is_discarded() {
+    let data = single_node();
+    fs::remove_file(data.path().join("t-0/00000000000000000006.log")).unwrap();
+    fs::write(data.path().join("log-start-offset-checkpoint"), "0\n0\n").unwrap();
+    fs::write(data.path().join("replication-offset-checkpoint"), "0\n1\nt 0 6\n").unwrap();
+    let node = Node::open(data.path(), &[]);
+    check(&node, &["consume", "t", "-e", "-f", "%k"], "012345");
+    assert_eq!(node.warnings(), "");
+}
+
+#[test]
+fn a_node_restarts_on_a_full_disk_with_a_partition_that_it_could_not_create() {
+    // The small disk exists for as long as this other node runs.
+    let mount = tempfile::tempdir().unwrap();
+    let Some(holder) = Node::open_on_a_small_disk(mount.path(), 16 << 20, &[]) else { return };
+    let disk = PathBuf::from(format!("/proc/{}/root{}", holder.pid(), holder.data().display()));
+    let data = disk.join("data");
+    let mut node = Node::open(&data, &[]);
+    ok(&node, &["produce", "old"], &[b'x'; 900_000]);
+    node.stop();
+    let mut node = Node::open(&data, &[]);
+    fs::write(disk.join("filler"), vec![1; 16 << 20]).unwrap_err();
+    ok(&node, &["topic", "create", "new"], b"");
+    node.kill();
+    assert!(!data.join("new-0/partition.metadata").exists());
+    let node = Node::open(&data, &[]);
+    ok(&node, &["topic", "delete", "old", "-y"], b"");
+    ok(&node, &["produce", "new"], b"record\n");
+    check(&node, &["consume", "new", "-e"], "record\n");
+}
