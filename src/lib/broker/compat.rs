@@ -2,20 +2,26 @@
 
 use std::sync::Arc;
 
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::broker::api::node::Node;
 use crate::broker::drivers::quorum::{Beat, BeatAnswer};
 use crate::broker::drivers::txn::InTxn;
 use crate::broker::error::{ControlError, PartitionsError, Unavailable};
+use crate::broker::net::connection::{self, line::Line};
 use crate::broker::server::wiring;
 use crate::broker::state::producer_ids::ProducerIds;
+use crate::broker::state::tls::Tls;
 use crate::broker::storage::partition::Partition;
+use crate::broker::telemetry::notices::Notices;
+use crate::broker::telemetry::requests::RequestMetrics;
 use crate::controller::{self, ClusterImage, Command, IsrChange};
 use crate::group::{self, Event, GroupError, Groups, Ticket};
 use crate::log::{EndTxn, TxnProof};
 use crate::txn::{self, Ask, Transactions};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerId, TopicId, TopicPartition, TransactionalId};
+use crate::wire::api::ApiKey;
 use crate::wire::api::k27_write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
@@ -163,6 +169,23 @@ impl Node {
     /// Writes transaction markers to partitions that this node leads, and waits until they are committed.
     pub async fn write_txn_markers(self: &Arc<Self>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
         self.txn_service.write_txn_markers(request).await
+    }
+}
+
+impl RequestMetrics {
+    /// Counts the bytes of a request frame, and returns its arrival time.
+    pub fn asked(&self, frame: &[u8]) -> Instant {
+        if let Some(api) = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok()) {
+            self.received(api, frame.len());
+        }
+        Instant::now()
+    }
+}
+
+impl Tls {
+    /// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
+    pub async fn admit(&self, socket: Arc<TcpStream>, notices: &Notices) -> Option<Line> {
+        connection::handshake(self, socket, notices).await
     }
 }
 

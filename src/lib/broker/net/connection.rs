@@ -7,7 +7,7 @@
 //! the records are in the log, the next Produce is begun meanwhile: what a client sends one behind the other is replicated together.
 
 mod inbox;
-mod line;
+pub mod line;
 pub(crate) mod login;
 mod outbox;
 mod presence;
@@ -35,7 +35,8 @@ use crate::broker::api::node::Node;
 use crate::broker::api::reply::{Close, PendingResponse, Reply, close_connection};
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::state::listener::Listener;
-use crate::broker::telemetry::notices::CloseReason;
+use crate::broker::state::tls::Tls;
+use crate::broker::telemetry::notices::{CloseReason, Notices};
 use crate::client::peer::Gate;
 use crate::types::{BrokerId, limits};
 
@@ -66,9 +67,7 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
     let mut line = match &cx.listener.tls {
         None => Line::new(stream, None),
         Some(tls) => {
-            let notices = cx.node.partitions.notices();
-            let handshake = Line::secure(stream, tls.config(notices), notices);
-            let Ok(Ok(line)) = tokio::time::timeout(HANDSHAKE_MAX, handshake).await else { return };
+            let Some(line) = handshake(tls, stream, cx.node.partitions.notices()).await else { return };
             if let Some(certificate) = line.certificate() {
                 let Some(user) = tls.user_of(certificate) else { return cx.node.partitions.notices().log_closed(CloseReason::NoUser) };
                 cx.user = user.into();
@@ -82,6 +81,11 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
         cx = entered;
     }
     run(cx, line, Way::Client, limits).await;
+}
+
+/// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
+pub async fn handshake(tls: &Tls, socket: Arc<TcpStream>, notices: &Notices) -> Option<Line> {
+    tokio::time::timeout(HANDSHAKE_MAX, Line::secure(socket, tls.config(notices), notices)).await.ok()?.ok()
 }
 
 /// Who has proven itself on the internal listener.
