@@ -327,7 +327,7 @@ impl Log {
         self.rebuild_producers(now)?;
         self.cut = Cut::Done;
         // A socket keeps the pages that `sendfile` gave it, also beyond the life of this process, and what is written into the page of the cut would
-        // show there (design D8): the next leader's epoch, which no checksum covers, in front of the batch that was cut. A replica that reads its
+        // show there: the next leader's epoch, which no checksum covers, in front of the batch that was cut. A replica that reads its
         // answer late would keep that one in place of the committed one. So the segment is closed, and the next start finds it so.
         // Not in a gap of compaction, which only an unclean election cuts into: a start would take that for the work of a power cut.
         if kept_to == Some(self.end) {

@@ -43,7 +43,7 @@ const UNPADDED_BYTES: u64 = 2 << 20;
 const SLICES_MAX: usize = 1024;
 /// A window that the append itself has to open is no longer than this, so that it is not kept waiting.
 const INLINE_WINDOW_BYTES_MAX: u64 = 1 << 20;
-/// From here on a write through the file is faster than through the map (design D8; `benches/` shows both).
+/// From here on a write through the file is faster than through the map (`benches/` shows both).
 const PWRITE_BYTES_MIN: usize = 64 << 10;
 /// How much is allocated ahead of what is written together, as long as the file itself is as long.
 const RESERVED_BYTES_MAX: u64 = 16 << 20;

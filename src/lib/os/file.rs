@@ -231,7 +231,7 @@ struct CacheStat {
     others: [u64; 4],
 }
 
-/// Below this a slice is cheaper to copy than to send from its file (design D9).
+/// Below this a slice is cheaper to copy than to send from its file.
 pub const SENDFILE_BYTES_MIN: usize = 32 << 10;
 /// From here on a slice is sent from its first whole page. For answers of 41 to 100 KB that took 7 % more CPU, at 200 KB it made no difference,
 /// and at 1 MB it was 7 % faster.

@@ -85,7 +85,7 @@ pub struct Wal<D> {
     bytes_len: u64,
     /// Bytes of it when it was last written whole.
     whole_len: u64,
-    /// A write that failed leaves nobody who knows what is on the disk: nothing is written any more (rule 29).
+    /// A write that failed leaves nobody who knows what is on the disk: nothing is written any more.
     poisoned: bool,
     /// What the log file needs before anything is appended.
     mending: Option<Mending>,

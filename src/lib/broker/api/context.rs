@@ -114,7 +114,7 @@ impl Context {
         self.node.config.cluster.as_ref().is_none_or(|cluster| image.brokers().len() <= 1 && cluster.voters.len() <= 1)
     }
 
-    /// The configured host and port, else those on which the client reached this node (D11).
+    /// The configured host and port, else those on which the client reached this node.
     fn reached(&self) -> (String, u16) {
         if let Some(fixed) = &self.listener.advertise {
             return (fixed.host.clone(), fixed.port);

@@ -209,7 +209,7 @@ mod tests {
             let (first, last) = ApiKey::try_from(served.api_key).expect("a key of ours").versions();
             assert!(served.max_version <= last);
             assert!((served.api_key as usize) < crate::broker::telemetry::requests::API_KEYS_END);
-            // Produce alone tells a first version that it refuses (P1).
+            // Produce alone tells a first version that it refuses.
             assert!(first <= served.min_version || served.api_key == 0);
         }
     }

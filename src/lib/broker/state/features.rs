@@ -25,7 +25,7 @@ pub const FEATURES: &[Feature] = &[
     Feature { name: "transaction.version", min: 0, max: 2, level: 2 },
 ];
 
-/// What ApiVersions says could be. Up to version 3 features that may be off are left out: older Java clients cannot read them (P10).
+/// What ApiVersions says could be. Up to version 3 features that may be off are left out: older Java clients cannot read them.
 pub fn supported(version: i16) -> Vec<ResponseSupportedFeature> {
     let shown = FEATURES.iter().filter(|feature| 4 <= version || 0 < feature.min);
     let text =

@@ -40,7 +40,7 @@ enum Asked {
     Badly(Vec<RequestTopic>),
 }
 
-/// Answers with what the image shows; a topic that is not there is made, and the client asks again (P15).
+/// Answers with what the image shows; a topic that is not there is made, and the client asks again.
 pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
     let image = of_the_living(cx).await;
     let with_operations = |name: &str, topic: ResponseTopic| match request.include_topic_authorized_operations {
@@ -136,7 +136,7 @@ async fn dead(cx: &Context, image: &ClusterImage) -> Vec<BrokerId> {
     asking.join_all().await.into_iter().flatten().collect()
 }
 
-/// In version 0 an empty list asks for all, later null does and an empty one asks for none (P14).
+/// In version 0 an empty list asks for all, later null does and an empty one asks for none.
 fn asked(version: i16, topics: Option<Vec<RequestTopic>>) -> Asked {
     let Some(topics) = topics else { return Asked::All };
     if version == 0 && topics.is_empty() {

@@ -10,7 +10,7 @@ use crate::wire::error::ErrorCode;
 /// From here on a client names itself, and is told features.
 const FEATURES_FROM: i16 = 3;
 
-/// Lists everything; a client that names itself badly is told so (P9).
+/// Lists everything; a client that names itself badly is told so.
 pub async fn handle(cx: &Context, version: i16, request: ApiVersionsRequest, served: &[ResponseApiKey]) -> ApiVersionsResponse {
     let named = [&request.client_software_name, &request.client_software_version].into_iter().all(|text| is_software_word(text));
     if FEATURES_FROM <= version && !named {

@@ -102,7 +102,7 @@ fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<Respo
         .collect()
 }
 
-/// Null configs make Java's admin client fail, so there are none, but not null (protocol §5.3).
+/// Null configs make Java's admin client fail, so there are none, but not null.
 fn failed(name: String, error_code: i16, message: String) -> ResponseTopic {
     ResponseTopic { name, error_code, error_message: Some(message), configs: Some(Vec::new()), ..ResponseTopic::default() }
 }

@@ -11,7 +11,7 @@ use crate::wire::error::ErrorCode;
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, acl};
 
-/// Adds those rules that there can be; one that is there already is no error. Each has its answer, for librdkafka counts them (protocol §5.4).
+/// Adds those rules that there can be; one that is there already is no error. Each has its answer, for librdkafka counts them.
 pub async fn handle(cx: &Context, _version: i16, request: CreateAclsRequest) -> CreateAclsResponse {
     let refused = match cx.may(AclOperation::Alter, On::Cluster) {
         Err(code) => Some((code, NOT_AUTHORIZED.to_owned())),

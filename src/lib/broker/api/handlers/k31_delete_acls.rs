@@ -11,7 +11,7 @@ use crate::wire::error::ErrorCode;
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, filter};
 
-/// Removes what the filters mean, and tells what that was: an answer for each filter, for librdkafka counts them (protocol §5.4).
+/// Removes what the filters mean, and tells what that was: an answer for each filter, for librdkafka counts them.
 pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let refused = match cx.may(AclOperation::Alter, On::Cluster) {
         Err(code) => Some((code, NOT_AUTHORIZED.to_owned())),

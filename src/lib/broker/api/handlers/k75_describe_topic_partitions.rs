@@ -83,7 +83,7 @@ fn known(image: &ClusterImage, topic: &Topic, first: usize, end: usize) -> Respo
         leader_epoch: partition.leader_epoch.get(),
         replica_nodes: ids(&partition.replicas),
         isr_nodes: ids(&partition.isr),
-        // Null would make Java's admin client fail (protocol §5.3).
+        // Null would make Java's admin client fail.
         eligible_leader_replicas: Some(ids(&partition.elr)),
         last_known_elr: Some(ids(&partition.last_known_elr)),
         offline_replicas: offline(image, &partition.replicas),
