@@ -244,8 +244,8 @@ const CORRUPT: Verb = Verb {
     flags: &[
         plain("node", "N", "Node ID").required(),
         plain("topic", "TOPIC", "Topic name").required(),
-        one("partition", "N", "Partition to corrupt (default: the first with records on the node)").short('p'),
-        one("offset", "OFFSET", "Corrupt the batch at this offset (default: the oldest batch)").short('o'),
+        one("partition", "N", "Partition to corrupt\nDefaults to the first one with records on the node.").short('p'),
+        one("offset", "OFFSET", "Corrupt the batch at this offset\nDefaults to the oldest batch.").short('o'),
         switch("yes", "Do not ask before corrupting the only replica").short('y'),
         NAME,
     ],
