@@ -306,6 +306,8 @@ fn a_source_that_was_cut_between_two_runs_is_read_from_there_again() {
     assert!(verbs(&node).iter().all(|(code, ..)| *code == Some(0)));
     node.stop();
     std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_len).unwrap();
+    // With its manifest, the broker would take the truncation for damage.
+    std::fs::remove_file(segment.with_file_name("klog-manifest")).unwrap();
     let node = Node::open(data.path(), &[]);
     ok(&node, &["produce", "t"], lines(7..=11).as_bytes());
     ok(&node, &["group", "reset", "g", "--to", "current", "-y"], b"");
@@ -335,6 +337,8 @@ fn a_group_behind_the_end_of_a_log_that_was_cut_gets_what_came_since() {
     ok(&node, &["consume", "t", "-g", "g", "-e"], b"");
     node.stop();
     std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_len).unwrap();
+    // With its manifest, the broker would take the truncation for damage.
+    std::fs::remove_file(segment.with_file_name("klog-manifest")).unwrap();
     let node = Node::open(data.path(), &[]);
     ok(&node, &["produce", "t"], b"7\n");
     assert_eq!(klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"").status.code(), Some(1));
