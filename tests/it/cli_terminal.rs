@@ -230,8 +230,9 @@ fn what_is_said_stands_above_the_progress_line() {
     let good = "{\"value\":\"a\"}\n";
     std::fs::write(place.path("lines"), format!("{}bad\n{}", good.repeat(40), good.repeat(1000))).unwrap();
     let writer = klog(&node, &format!("produce t -J --rate 20 -l {}", place.path("lines").display()));
-    writer.shows("klog: record 41");
-    assert!(writer.text().lines().any(|line| line.starts_with("klog: record 41")), "{}", writer.text());
+    let error = format!("klog: {}: line 41, record 41", place.path("lines").display());
+    writer.shows(&error);
+    assert!(writer.text().lines().any(|line| line.starts_with(&error)), "{}", writer.text());
 }
 
 /// In a shell that has the terminal for its own, with `$K` for klog.

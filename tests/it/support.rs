@@ -246,12 +246,13 @@ fn first_line(stdout: ChildStdout) -> String {
 pub fn until<T>(what: &str, deadline: Duration, mut condition: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
+        let attempt = Instant::now();
         if let Some(found) = condition() {
             return found;
         }
         assert!(start.elapsed() < deadline, "not within {deadline:?}: {what}");
-        // Many conditions start a process. Backing off leaves the CPU to what is awaited.
-        thread::park_timeout((start.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(200)));
+        // An expensive condition, such as one that starts a process, backs off to leave the CPU to what is awaited.
+        thread::park_timeout((attempt.elapsed() * 4).min(start.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(200)));
     }
 }
 

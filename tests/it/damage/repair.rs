@@ -16,6 +16,9 @@ use crate::place::Place;
 use crate::support::{LONG, Node, until};
 use crate::trio::Nodes;
 
+/// The offset and value of the last record of each key.
+type LastRecords = std::collections::BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)>;
+
 /// Three nodes. Topic `t` has four segments, is trimmed to offset 10, and prefers node 1.
 struct Cluster {
     place: Place,
@@ -110,7 +113,7 @@ impl Cluster {
     }
 
     /// The last record of each key in a replica's files.
-    fn last_records(&self, node: i32, partition: &str) -> Option<std::collections::BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)>> {
+    fn last_records(&self, node: i32, partition: &str) -> Option<LastRecords> {
         use std::ops::ControlFlow::Continue;
         let mut last = std::collections::BTreeMap::new();
         for segment in &klog::inspect::partitions(&self.data(node).join(partition)).ok()?.first()?.segments {
