@@ -670,8 +670,8 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s p -l partition -d 'Partition to corrupt (default: the first with records on the node)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s o -l offset -d 'Corrupt the batch at this offset (default: the oldest batch)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s p -l partition -d 'Partition to corrupt' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s o -l offset -d 'Corrupt the batch at this offset' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
