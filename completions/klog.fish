@@ -64,7 +64,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l peers -d 'Controller
 complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Create a super user if no user exists' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Data directory [default: ./klog-data]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics, /healthz and /readyz' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l log-level -d 'off, error, warn, info, debug or trace [default: info]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l log-level -d 'Log level [default: info]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l log-format -d 'Log format [default: text]' -r -f -a "text\t''
 json\t''"
 complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Bootstrap brokers' -r

@@ -67,7 +67,8 @@ pub const VERB: Verb = Verb {
             "log-level",
             "LEVEL",
             concat!(
-                "off, error, warn, info, debug or trace [default: info]\n",
+                "Log level [default: info]\n",
+                "One of off, error, warn, info, debug and trace. ",
                 "The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one target, as in ",
                 "'warn,klog::request=debug'. The targets are klog::broker, klog::metadata, klog::group, klog::raft and klog::request. ",
                 "Overrides KLOG_LOG, which has the same syntax. Without either, -v selects debug and -q selects warn.",
