@@ -34,7 +34,7 @@ pub(super) fn register(
     if same.is_none() && !is_alone && now.is_some_and(|now| !now.fenced) {
         return Err(Refusal::DuplicateRegistration { id });
     }
-    let is_clean = same.is_some() || now.is_some_and(|now| registration.logs == Logs::Whole(now.epoch));
+    let is_clean = same.is_some() || now.is_some_and(|now| has_intact_logs(now, &registration.logs));
     // Nobody else could have led meanwhile, and nothing is lost: it leads on.
     let leads_on = same.or(now.filter(|_| is_alone && is_clean));
     let index = i64::try_from(rules.next_index).unwrap_or(i64::MAX);
@@ -84,6 +84,15 @@ pub(super) fn register(
         }
     }
     Ok(epoch)
+}
+
+/// Whether a restarted broker still has every record that it acknowledged.
+///
+/// A broker that crashes between registering and storing its new epoch presents the previous one. That is as good as the new epoch,
+/// under which it was never unfenced. Removing it from the ELR could let a replica that has lost records be elected instead.
+fn has_intact_logs(broker: &Broker, logs: &Logs) -> bool {
+    let oldest = broker.served_epoch.filter(|_| broker.fenced).unwrap_or(broker.epoch);
+    matches!(logs, Logs::Whole(epoch) if (oldest..=broker.epoch).contains(epoch))
 }
 
 /// What becomes of a partition of which a node has lost committed records. That it has a leader changes nothing: the same accident may have

@@ -91,6 +91,14 @@ fn storage_faults_are_repaired() {
     assert!(repairs_count >= 40 || seeds() != DEFAULT_SEEDS, "too few faults were injected");
 }
 
+/// In these seeds the last ISR member loses power, and the only ELR member crashes before it learns its new broker epoch.
+#[test]
+fn a_crash_during_registration_loses_no_records() {
+    for seed in [3264, 3965] {
+        assert_eq!(run(seed, None).err().map(|failure| failure.message), None, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_seed_replays_the_same_trace() {
     let hash = |seed| World::new(seed, None).traced().run().expect("no violation").trace_hash;
